@@ -17,6 +17,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// The key counts of databases other than 0, by database number and then by partition.
     var databases: [Int: [DatabaseSize]] = [:]
     var compactor = CompactionState()
+    var fullCompaction = FullCompaction()
     var compressor = CompressionState()
     var dictionaries = DictionaryTable()
     let decompressor = RecordDecompressor()

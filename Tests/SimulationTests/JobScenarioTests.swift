@@ -9,7 +9,7 @@ import Testing
 @testable import GrepvineServices
 @testable import GrepvineSimulation
 
-@Suite("A job that deletes by pattern in a simulated cluster", .long)
+@Suite("Jobs in a simulated cluster", .long)
 struct JobScenarioTests {
     /// Plans with data directories, at least three founders, a spare machine and enough memory.
     private static let seeds = Array(
@@ -53,6 +53,37 @@ struct JobScenarioTests {
         let expected = Array(keys[..<20]) + Array(keys[250...])
         #expect(keys.filter(scenario.exists) == expected)
     }
+
+    @Test(
+        "a compaction under writes survives a crash, and names a node that is down",
+        arguments: seeds)
+    func compaction(seed: UInt64) throws {
+        let scenario = try JobScenario(seed: seed)
+        let (simulator, staysDown) = (scenario.simulator, seed == Self.seeds[0])
+        let keys = (0..<100).map { Key("doc\($0)") }
+        try scenario.write(keys[...], "needle")
+        try scenario.write(keys[...], "hay")
+        func hasNeedle(_ process: SimulatedProcess) -> Bool {
+            process.node.store.snapshot().contains { $0.bytes.firstRange(of: "needle".utf8) != nil }
+        }
+        #expect(scenario.nodes.contains(where: hasNeedle))
+        try scenario.createJob(.compact([]))
+        try scenario.wait("a node rewrites") {
+            simulator.machines[1].process?.node.jobs.bytesToCompact ?? 0 > 0
+        }
+        simulator.crash(1)
+        if !staysDown { simulator.start(1) }
+        try scenario.wait("the job ends", step: 20_000_000) {
+            let value = Array("hay \(simulator.calls.count)".utf8)
+            simulator.call(
+                .init(.set(value: value, expiry: nil), keys[0], .quorum), of: 0,
+                at: simulator.machines[0])
+            return scenario.job?.isFinished == true
+        }
+        let codes = try #require(scenario.job).errors.map(\.code)
+        #expect(staysDown ? codes.contains("unreached") : codes.isEmpty)
+        #expect(keys.allSatisfy(scenario.exists) && !scenario.nodes.contains(where: hasNeedle))
+    }
 }
 
 /// A simulated cluster without random faults, whose clocks differ by up to 200 ms.
@@ -91,13 +122,12 @@ private final class JobScenario {
         try wait("the writes end") { simulator.calls[first...].allSatisfy(\.isOver) }
     }
 
-    func createJob() throws {
+    func createJob(_ work: JobSpecification = .grep(GrepJob(GrepQuery("needle"), .delete))) throws {
         simulator.drive(0) { node, moment in
             node.now = moment
             let id = RequestID(session: SimulatedOperator.session, number: 1)
             let caller = node.openCaller(ConnectionOrigin(address: "test"), session: id.session)
-            let work = GrepJob(GrepQuery("needle"), .delete)
-            node.submit(.create(.grep(work), id: "j"), by: caller, id)
+            node.submit(.create(work, id: "j"), by: caller, id)
         }
         try wait("the job exists") { job != nil }
     }

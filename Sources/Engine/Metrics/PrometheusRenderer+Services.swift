@@ -150,5 +150,9 @@ extension PrometheusRenderer {
         report.counter(
             "job_documents_total", "Documents that this node has deleted or expired for jobs.",
             jobs.changedDocuments)
+        report.gauge(
+            "job_compaction_pending_bytes",
+            "Bytes that this node has yet to rewrite for a compaction job.",
+            jobs.bytesToCompact)
     }
 }

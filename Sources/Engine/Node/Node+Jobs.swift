@@ -31,7 +31,7 @@ extension Node {
         performJobActions()
     }
 
-    private mutating func performJobActions() {
+    mutating func performJobActions() {
         while let action = jobs.takeAction(&context) {
             switch action {
             case .request(let request, let id, let timeout):

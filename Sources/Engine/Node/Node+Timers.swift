@@ -74,6 +74,8 @@ extension Node {
         context.tickSpans()
         context.hotKeys.tick(at: context.now.instant)
         jobs.tick(context, replica)
+        jobs.stepCompaction(&antiEntropy, handoff, &context, &replica)
+        performJobActions()
         handoff.tick(&context)
         dispatchEvents()
         replica.checkIsolation(context)

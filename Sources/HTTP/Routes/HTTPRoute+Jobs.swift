@@ -64,7 +64,8 @@ extension HTTPRoute {
             "worker": .string, "code": .string, "count": .integer, "message": .string,
         ])
         return .object([
-            "id": jobID, "kind": .enumeration(["delete", "expire", "import"]), "subject": .string,
+            "id": jobID, "kind": .enumeration(["delete", "expire", "import", "compact"]),
+            "subject": .string,
             "owner": .string, "state": .enumeration(Job.State.allCases.map(\.rawValue)),
             "created": time, "updated": time, "applied": .integer, "skipped": .integer,
             "rejected": .integer, "expected": .integer.orNull, "parts": parts,

@@ -78,6 +78,17 @@ private struct LocalCollection {
 }
 
 extension OrphanChunkCollector {
+    /// Returns whether a collection has an unreferenced chunk with a timestamp up to `limit`.
+    static func hasOrphans(
+        _ key: Key, upTo limit: HybridTimestamp, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        LocalCollection(key, &context, &replica).unreferenced.contains {
+            replica.store.find(InternalKey.chunk($0.name, of: key)).map { $0.clock <= limit }
+                == true
+        }
+    }
+
     /// Checks the collections that the store reports as changed.
     package mutating func checkChangedCollections(
         _ context: inout NodeContext, _ replica: inout LocalReplica

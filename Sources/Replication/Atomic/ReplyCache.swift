@@ -78,6 +78,9 @@ package struct ReplyCache {
         rotate(now)
     }
 
+    /// Drops both logs, as if they had overflowed.
+    mutating func removeAll(now: Instant) { for _ in 0..<2 { rotate(now) } }
+
     private mutating func rotate(_ now: Instant) {
         droppedUpTo = max(droppedUpTo, previous.newest)
         (previous, recent) = (recent, Log())

@@ -361,6 +361,10 @@ extension LocalReplica {
         maintenance.compress(after: job, &store, &context)
     }
 
+    mutating func beginFullCompaction() -> Bool { store.beginFullCompaction() }
+
+    package mutating func endFullCompaction() -> Int { store.endFullCompaction() }
+
     package mutating func compress(toFit size: Int) { store.compress(toFit: size) }
 
     package mutating func compactForLogSpace(minDeadBytes: Int) {

@@ -47,7 +47,8 @@ package struct StoreMaintenance {
             let done = store.evict(budget: 96 << 10, now: past)
             evictionBudget = done == 0 ? 0 : evictionBudget - done
         }
-        let isFinished = max(compactionBudget, expiryBudget, evictionBudget) <= 0
+        let isRewriting = store.continueFullCompaction(budget: 64 << 10)
+        let isFinished = !isRewriting && max(compactionBudget, expiryBudget, evictionBudget) <= 0
         nextSliceAt = isFinished ? .distantFuture : context.now.instant + Self.sliceInterval
     }
 

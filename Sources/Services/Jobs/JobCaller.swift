@@ -24,6 +24,9 @@ struct JobCaller {
 
     /// Returns the owner of a new job, with the keys that the job may reach.
     func owner(of specification: JobSpecification) throws(Failure) -> JobOwner {
+        if case .compact = specification, let denial = permissions.denial(of: Operation(.allJobs)) {
+            throw denial.failure(user: owner.name)
+        }
         guard case .grep(let work) = specification else { return owner }
         for rule in [CommandRule.grep, work.action.rule] {
             if let denial = permissions.denial(of: Operation(rule)) {

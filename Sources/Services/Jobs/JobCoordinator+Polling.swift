@@ -85,6 +85,12 @@ extension JobCoordinator {
         }
         unfinished = running.map(\.id)
         waitingParts = running.reduce(0) { $0 + $1.waitingParts(at: context.now.wall) }
+        // The query of a finished job is deleted first, so that a compaction removes it too.
+        if !listed.compactMap(\.job).contains(where: {
+            $0.isFinished && $0.specification.isRedacted
+        }) {
+            for job in running { reviewCompaction(job, &context) }
+        }
         // Choosing the job that has advanced least keeps a long job from starving the others.
         let claimable = running.filter { canClaimPart(of: $0, context) }
         if let job = claimable.min(by: { $0.doneParts < $1.doneParts }) {
@@ -101,7 +107,7 @@ extension JobCoordinator {
 
     private func canClaimPart(of job: Job, _ context: borrowing NodeContext) -> Bool {
         // An older topology may lack the job's owner.
-        guard attempt == nil, !isClaiming, job.specification.runsOnNodes,
+        guard attempt == nil, !isClaiming, case .grep = job.specification,
             context.epoch >= job.owner.epoch
         else { return false }
         var trial = job

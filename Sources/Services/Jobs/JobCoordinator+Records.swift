@@ -16,6 +16,13 @@ extension Job: JobRecord {
     static func recordName(_ id: String) -> String { "job/" + id }
 }
 
+/// The query of a running job has a record of its own, which is written once.
+extension JobSpecification: JobRecord {
+    var lifetime: Duration? { JobIndex.idleRetention }
+
+    static func recordName(_ id: String) -> String { "job-query/" + id }
+}
+
 extension JobIndex: JobRecord {
     var lifetime: Duration? { nil }
 
@@ -89,13 +96,57 @@ extension JobCoordinator {
         }
     }
 
-    /// Updates the index for a job that has finished or has no record, and deletes the jobs that
-    /// no longer fit. After a failure, the next poll of any node repeats it.
+    /// Continues with a running job's query in place of its hash. The job stays redacted if the
+    /// query has been deleted or lost.
+    mutating func loadQuery(
+        of job: Job, _ context: inout NodeContext, then finish: @escaping Completion<Job>
+    ) {
+        guard !job.isFinished, case .grep(let work) = job.specification, work.isRedacted else {
+            return finish(.success(job), &self, &context)
+        }
+        updateRecord(
+            JobSpecification.recordName(job.id), &context,
+            { (stored: inout JobSpecification?, _) in
+                guard case .grep(var full)? = stored, stored?.describesSameWork(as: job) == true
+                else { return job }
+                var job = job
+                // An earlier try of the same request may have written the record.
+                (full.cutoff, full.expectedCount) = (work.cutoff, work.expectedCount)
+                job.specification = .grep(full)
+                return job
+            }, then: finish)
+    }
+
+    private mutating func deleteQuery(
+        of id: String, _ context: inout NodeContext, then finish: @escaping Completion<Void>
+    ) {
+        updateRecord(
+            JobSpecification.recordName(id), &context,
+            { (stored: inout JobSpecification?, _) in stored = nil }, then: finish)
+    }
+
+    /// Updates the index for a job that has finished or has no record, and deletes its query and
+    /// the jobs that no longer fit. After a failure, the next poll of any node repeats it.
     mutating func settleJob(_ id: String, as job: Job?, _ context: inout NodeContext) {
+        guard job?.specification.isRedacted == true else {
+            return settleEntry(id, as: job, &context)
+        }
+        deleteQuery(of: id, &context) { result, jobs, context in
+            if case .success = result { jobs.settleEntry(id, as: job, &context) }
+        }
+    }
+
+    private mutating func settleEntry(_ id: String, as job: Job?, _ context: inout NodeContext) {
         updateRecord(JobIndex.recordName, &context) { (index: inout JobIndex?, now) in
-            index?.settle(id, as: job, now: now) ?? []
+            (index?.settle(id, as: job, now: now) ?? [], index?.unfinished.contains(id) == true)
         } then: { result, jobs, context in
-            for dropped in (try? result.get()) ?? [] {
+            guard case .success((let excess, let isListed)) = result else { return }
+            if job == nil, !isListed {
+                jobs.deleteQuery(of: id, &context) { _, _, _ in
+                    // The query of a failed creation expires if it cannot be deleted.
+                }
+            }
+            for dropped in excess {
                 jobs.updateRecord(Job.recordName(dropped), &context) { (job: inout Job?, _) in
                     if job?.isFinished == true { job = nil }
                 } then: { _, _, _ in

@@ -8,9 +8,9 @@ extension JobCoordinator {
     package mutating func submit(
         _ request: JobRequest, by caller: Caller, _ id: RequestID, _ context: inout NodeContext
     ) {
-        let reply: Completion<JobReport> = { result, _, context in
+        let reply: Completion<JobReport> = { result, jobs, context in
             switch result {
-            case .success(let report): context.reply(.job(report), to: id)
+            case .success(let report): jobs.send(report, to: id, &context)
             case .failure(let failure): context.reply(.failure(failure), to: id)
             }
         }
@@ -21,6 +21,29 @@ extension JobCoordinator {
         }
     }
 
+    /// Replies with the queries of the running jobs from `start` on, loaded one at a time.
+    /// Long patterns are cut, so that a listing fits into a frame.
+    private mutating func send(
+        _ report: JobReport, from start: Int = 0, to id: RequestID, _ context: inout NodeContext
+    ) {
+        let next = report.jobs[start...].firstIndex {
+            !$0.isFinished && $0.specification.isRedacted
+        }
+        guard let next else { return context.reply(.job(report), to: id) }
+        loadQuery(of: report.jobs[next], &context) { result, jobs, context in
+            if case .failure(let failure) = result {
+                return context.reply(.failure(failure), to: id)
+            }
+            var report = report
+            if case .grep(var work)? = try? result.get().specification {
+                work.query.pattern = String(
+                    decoding: work.query.pattern.utf8.prefix(4096), as: UTF8.self)
+                report.jobs[next].specification = .grep(work)
+            }
+            jobs.send(report, from: next + 1, to: id, &context)
+        }
+    }
+
     private mutating func start(
         _ request: JobRequest, by caller: Caller, _ requestID: RequestID,
         _ context: inout NodeContext,
@@ -28,7 +51,10 @@ extension JobCoordinator {
     ) throws(Failure) {
         let sender = JobCaller(caller, epoch: context.epoch)
         switch request {
-        case .create(let specification, let given, let restarts):
+        case .create(var specification, let given, let restarts):
+            if case .compact = specification, let topology = context.topology {
+                specification = .compact(topology.members.map(\.id))
+            }
             let id = given ?? FastHash.fold(context.nextID(), context.clock.origin).hexadecimal
             try Self.validate(specification, id: id, restarts: restarts)
             let owner = try sender.owner(of: specification)
@@ -130,36 +156,48 @@ extension JobCoordinator {
         }
     }
 
-    /// Stores a new job, first in the index and then in its own record, unless it exists.
+    /// Stores a new job, unless it exists: its index entry, its query, and then its own record.
     private mutating func create(
         _ job: Job, restarts: Bool, by caller: JobCaller, _ context: inout NodeContext,
         then finish: @escaping Completion<JobReport>
     ) {
         let name = Job.recordName(job.id)
+        let conflict = Failure(.jobExists, "another job has the ID \(job.id); nothing was started")
+        let record = Job(
+            id: job.id, job.specification.redacted, owner: job.owner, now: job.createdAt)
         /// Returns the report on a stored job that the request leaves in place, if there is one.
         func existing(_ stored: Job?, at time: WallTime) throws(Failure) -> JobReport? {
             guard let stored else { return nil }
             if restarts, stored.isFinished, caller.maySee(stored) { return nil }
             guard caller.maySee(stored),
                 job.specification.describesSameWork(as: stored)
-            else {
-                throw Failure(.jobExists, "another job has the ID \(job.id); nothing was started")
-            }
+            else { throw conflict }
             return JobReport(jobs: [stored], time: time)
         }
         func write(_ jobs: inout JobCoordinator, _ context: inout NodeContext) {
             jobs.updateRecord(name, &context) {
                 (stored: inout Job?, now) throws(Failure) -> JobReport in
-                if stored != job, let report = try existing(stored, at: now) {
+                if stored != record, let report = try existing(stored, at: now) {
                     return report
                 }
-                stored = job
+                stored = record
                 var report = JobReport(jobs: [job], time: now)
                 report.isNew = true
                 return report
             } then: { result, jobs, context in
                 jobs.pollSoon(context)
                 finish(result, &jobs, &context)
+            }
+        }
+        func writeQuery(_ jobs: inout JobCoordinator, _ context: inout NodeContext) {
+            guard record.specification.isRedacted else { return write(&jobs, &context) }
+            jobs.updateRecord(JobSpecification.recordName(job.id), &context) {
+                (stored: inout JobSpecification?, _) throws(Failure) in
+                guard stored?.describesSameWork(as: record) ?? true else { throw conflict }
+                stored = stored ?? job.specification
+            } then: { result, jobs, context in
+                guard case .failure(let failure) = result else { return write(&jobs, &context) }
+                finish(.failure(failure.with(.notApplied)), &jobs, &context)
             }
         }
         updateRecord(name, &context) { (stored: inout Job?, now) throws(Failure) -> JobReport? in
@@ -171,7 +209,9 @@ extension JobCoordinator {
             case .success(nil):
                 jobs.addToIndex(job, isAdministrator: caller.isAdministrator, &context) {
                     result, jobs, context in
-                    guard case .failure(let failure) = result else { return write(&jobs, &context) }
+                    guard case .failure(let failure) = result else {
+                        return writeQuery(&jobs, &context)
+                    }
                     finish(.failure(failure.with(.notApplied)), &jobs, &context)
                 }
             }

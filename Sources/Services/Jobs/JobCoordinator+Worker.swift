@@ -13,12 +13,32 @@ extension JobCoordinator {
         isClaiming = true
         changeJob(id, for: nil, &context) { job, now in
             job.claim(by: worker, token: token, now: now)
-        } then: { result, jobs, _ in
-            jobs.isClaiming = false
+        } then: { result, jobs, context in
             guard let report = try? result.get(), let lease = report.lease,
                 let job = report.jobs.first
-            else { return }
-            jobs.attempt = PartAttempt(lease, of: job, now: start)
+            else {
+                jobs.isClaiming = false
+                return
+            }
+            jobs.loadQuery(of: job, &context) { result, jobs, context in
+                jobs.isClaiming = false
+                guard let job = try? result.get() else { return }
+                jobs.attempt = PartAttempt(lease, of: job, now: start)
+                if jobs.attempt == nil { jobs.failWithoutQuery(job, lease, &context) }
+            }
+        }
+    }
+
+    private mutating func failWithoutQuery(
+        _ job: Job, _ lease: JobLease, _ context: inout NodeContext
+    ) {
+        let error = JobError(code: Failure.Code.dataLoss.rawValue, message: "the query is lost")
+        let progress = JobProgress(counts: job.parts[lease.part].counts, errors: [error])
+        changeJob(job.id, for: nil, &context) { job, now in
+            if !job.isFinished { _ = job.record(progress, .fail, under: lease, now: now) }
+            return nil
+        } then: { _, _, _ in
+            // After a failure, the part is claimed again.
         }
     }
 

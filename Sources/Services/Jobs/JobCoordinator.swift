@@ -42,6 +42,7 @@ package struct JobCoordinator {
 
     /// The part that this node works on.
     var attempt: PartAttempt?
+    var compaction: CompactionAttempt?
     var isClaiming = false
     var rewrites = RewriteTable()
     /// Whether clients have sent requests since the previous periodic check.

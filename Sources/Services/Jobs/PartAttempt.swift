@@ -42,7 +42,7 @@ struct PartAttempt {
     static let reportInterval = Duration.milliseconds(500)
 
     init?(_ lease: JobLease, of job: Job, now: Instant) {
-        guard case .grep(let work) = job.specification else { return nil }
+        guard case .grep(let work) = job.specification, !work.isRedacted else { return nil }
         let part = job.parts[lease.part]
         (self.lease, self.work, owner, range) = (lease, work, job.owner, part.range)
         // Rejected and unreadable documents stay in place, and this attempt finds them again.

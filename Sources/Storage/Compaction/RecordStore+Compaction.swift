@@ -220,7 +220,7 @@ extension RecordStore {
 
     /// Moves the next few live records out of the segment being compacted. Returns the bytes
     /// scanned; nil if space ran out or a disk read is pending.
-    private mutating func compactGroup() -> Int? {
+    mutating func compactGroup() -> Int? {
         let (victim, start) = (compactor.victim, compactor.position)
         guard !segments.states[victim].isCold else { return compactColdRecord() }
         var group = group(in: victim, from: start)
@@ -268,13 +268,17 @@ extension RecordStore {
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
         mayUseReserve: Bool = false
     ) -> Bool {
-        let size = record.footprint
+        let (from, size) = (RecordAddress(slot: slot.pointee), record.footprint)
+        if !dictionaries.outdated.isEmpty,
+            recompress(at: from, slot, to: queue, mayUseReserve: mayUseReserve)
+        {
+            return true
+        }
         guard let to = segments.append(copyOf: record, to: queue, mayUseReserve: mayUseReserve)
         else {
             return false
         }
         compactor.copiedBytes += UInt64(size)
-        let from = RecordAddress(slot: slot.pointee)
         KeyIndex.move(slot, to: to)
         markDead(from, size)
         return true

@@ -29,6 +29,8 @@ struct DictionaryTable {
     private var usage: [Usage] = []
     /// The ids of the dictionaries whose values are to be compressed again with another.
     private(set) var retired: [UInt32] = []
+    /// The ids of the dictionaries that a full compaction is replacing.
+    var outdated: [UInt32] = []
     /// The number of compressed records whose originals are large.
     private(set) var largeValues = 0
     private(set) var statistics = CompressionStatistics()
@@ -36,7 +38,9 @@ struct DictionaryTable {
     static let maxCount = 32
 
     /// The dictionaries that further values may use.
-    var active: [ValueDictionary] { all.filter { !retired.contains($0.id) } }
+    var active: [ValueDictionary] {
+        all.filter { !retired.contains($0.id) && !outdated.contains($0.id) }
+    }
     var files: [UInt64] { usage.compactMap(\.file) }
 
     mutating func insert(_ dictionary: ValueDictionary, file: UInt64?) {
@@ -87,6 +91,7 @@ struct DictionaryTable {
         {
             let dictionary = all.remove(at: index)
             retired.removeAll { $0 == dictionary.id }
+            outdated.removeAll { $0 == dictionary.id }
             statistics.dictionaries -= 1
             statistics.dictionaryBytes -= dictionary.footprint
             if let file = usage.remove(at: index).file { files.append(file) }

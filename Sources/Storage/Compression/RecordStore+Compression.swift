@@ -31,9 +31,7 @@ extension RecordStore {
     package mutating func tickCompression() {
         decompressor.trim()
         compressor.isPaused = false
-        let current = compressionVictim == 0 ? nil : compressor.dictionaryID
-        for file in dictionaries.removeUnused(except: current) { segments.discard(file) }
-        if dictionaries.all[id: compressor.dictionaryID] == nil { compressor.forgetDictionary() }
+        removeUnusedDictionaries()
         guard isCompressing else { return }
         (compressor.ticks, compressor.exhaustedAt) = (compressor.ticks + 1, 0)
         // The accessed bits are cleared every 100 seconds, unless the eviction scan does that.
@@ -55,6 +53,12 @@ extension RecordStore {
                 if hasRetired || tail - $0.ready >= minBytes { $0.ready = tail }
             }
         }
+    }
+
+    mutating func removeUnusedDictionaries() {
+        let current = compressionVictim == 0 ? nil : compressor.dictionaryID
+        for file in dictionaries.removeUnused(except: current) { segments.discard(file) }
+        if dictionaries.all[id: compressor.dictionaryID] == nil { compressor.forgetDictionary() }
     }
 
     /// Returns the next job for the worker, whose result goes to `apply`; nil if there is none.
@@ -128,8 +132,12 @@ extension RecordStore {
 
     private func oldestSegment(where isDue: (SegmentState) -> Bool) -> Int? {
         let (states, busy) = (segments.states, compactor.victim)
-        return states.indices.filter { !states[$0].isCold && $0 != busy && isDue(states[$0]) }
-            .min { states[$0].queuePosition < states[$1].queuePosition }
+        // A full compaction's old segments have expired values, which no dictionary may learn.
+        let boundary = fullCompaction.boundary
+        return states.indices.filter {
+            !states[$0].isCold && states[$0].serial >= boundary && $0 != busy && isDue(states[$0])
+        }
+        .min { states[$0].queuePosition < states[$1].queuePosition }
     }
 
     private func probe(_ range: Range<Int>) -> (CompressionJob.Work, cost: Int) {
@@ -138,11 +146,15 @@ extension RecordStore {
         if !compressor.training.isDue, let current = active[id: compressor.dictionaryID] {
             return (.probe(range, candidates: [current], newSize: 0), cost)
         }
-        let size = min(BlockDictionary.maxSize, capacity / 128)
-        let hasRoom =
-            dictionaries.all.count < DictionaryTable.maxCount
-            && dictionaries.statistics.dictionaryBytes <= capacity / 20
-        return (.probe(range, candidates: [.empty] + active, newSize: hasRoom ? size : 0), cost)
+        return (.probe(range, candidates: [.empty] + active, newSize: newDictionarySize), cost)
+    }
+
+    /// The size limit of a further dictionary in bytes; 0 if there is no room for one.
+    var newDictionarySize: Int {
+        let kept = dictionaries.all.filter { !dictionaries.outdated.contains($0.id) }
+        let bytes = kept.reduce(0) { $0 + $1.footprint }
+        let hasRoom = kept.count < DictionaryTable.maxCount && bytes <= capacity / 20
+        return hasRoom ? min(BlockDictionary.maxSize, capacity / 128) : 0
     }
 
     /// Selects the next records of the victim, and counts them as examined.
@@ -180,6 +192,7 @@ extension RecordStore {
     package mutating func apply(_ result: CompressionJob.Result) {
         let number = result.job.number
         guard segments.states.indices.contains(number),
+            result.job.segment.serial >= fullCompaction.boundary,
             segments.states[number].segment?.base
                 == .init(mutating: result.job.segment.bytes.baseAddress)
         else { return }
@@ -226,19 +239,30 @@ extension RecordStore {
                 position += copy.size
                 let (from, hash) = (RecordAddress(segment: number, offset: offset), hash(of: copy))
                 guard let slot = index.slot(at: from, hash) else { continue }
-                guard let to = segments.append(copyOf: copy, to: queue) else {
+                guard install(copy, in: slot, to: queue) else {
                     compressor.isPaused = true
                     return false
                 }
-                let stored = segments.bases.record(from)
-                partitions[hash.tableNumber].resize(from: stored.size, to: copy.size)
-                totals.resize(from: stored.size, to: copy.size)
-                if stored.isCompressed { dictionaries.count(stored, by: -1) }
-                dictionaries.count(copy, by: 1)
-                replace(slot, stored, by: to)
             }
             return true
         }
+    }
+
+    /// Replaces a slot's record with a compressed copy. Returns false if there is no space.
+    mutating func install(
+        _ copy: RecordView, in slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
+        mayUseReserve: Bool = false
+    ) -> Bool {
+        guard let to = segments.append(copyOf: copy, to: queue, mayUseReserve: mayUseReserve) else {
+            return false
+        }
+        let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
+        partitions[Int(copy.partition.number)].resize(from: stored.size, to: copy.size)
+        totals.resize(from: stored.size, to: copy.size)
+        if stored.isCompressed { dictionaries.count(stored, by: -1) }
+        dictionaries.count(copy, by: 1)
+        replace(slot, stored, by: to)
+        return true
     }
 }
 

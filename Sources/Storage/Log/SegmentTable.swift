@@ -13,6 +13,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var spare: MemorySegment?
     /// The number of `releaseIdleSpare` calls since a freed segment was last retained for reuse.
     private var spareAge = 0
+    /// Segments with lower serial numbers hold bytes that must go, and never become the spare.
+    private var firstReusableSerial: UInt64 = 0
     let maxSegmentSize: Int
     let firstSegmentSize: Int
 
@@ -254,6 +256,19 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         seal(number)
     }
 
+    /// Ends all appends to the memory and files in use. Returns false if the log has no space.
+    mutating func sealAll() -> Bool {
+        firstReusableSerial = nextSerial
+        mappedBytes -= spare.take()?.footprint ?? 0
+        // A log's next file must name the end of this one.
+        if isPersistent, openNext(for: 0, .new, true, isSmall: true) == nil { return false }
+        for queue in open.indices where states[open[queue]].serial < firstReusableSerial {
+            seal(open[queue])
+            open[queue] = 0
+        }
+        return true
+    }
+
     private mutating func seal(_ number: Int) {
         guard number != 0 else { return }
         states[number].isOpen = false
@@ -327,9 +342,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         deadBytes -= state.deadBytes
         sealedBytes -= state.tail
         sealedDeadBytes -= state.deadBytes
-        mostlyDeadCount -= 1
+        if state.isMostlyDead { mostlyDeadCount -= 1 }
         mappedBytes -= state.segment?.footprint ?? 0
-        retainAsSpare(&state.segment)
+        if state.serial >= firstReusableSerial { retainAsSpare(&state.segment) }
     }
 
     /// Retains a freed segment as the spare if it is full-sized and no snapshot references it.

@@ -101,6 +101,11 @@ extension RecordStore {
         if stub.isExpiring, stub.isExpired(at: compactor.now) {
             return convertToTombstone(stub, slot)
         }
+        if !dictionaries.outdated.isEmpty,
+            recompress(at: stub.coldAddress, slot, to: .main, mayUseReserve: true)
+        {
+            return true
+        }
         guard let to = segments.append(stub.size, to: .main, mayUseReserve: true)
         else {
             return false

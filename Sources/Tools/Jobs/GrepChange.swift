@@ -65,25 +65,8 @@ struct GrepChange {
             return preview.count > 0 ? .success : .negative
         }
         try confirm(preview)
-        // With an ID of its own, the client can repeat the request after a lost reply.
-        let id = String(UInt64.random(in: 1 << 44..<1 << 48), radix: 16)
-        let report: JobReport
-        do {
-            report = try await client.jobs(.create(.grep(work), id: id))
-        } catch {
-            guard error.code == .timedOut || error.code == .disconnected || !error.isDefinite else {
-                throw error
-            }
-            throw CommandError(
-                "\(error.code.rawValue): \(error.cause); the job may have started, see"
-                    + " `grepvine jobs show \(id)`")
-        }
-        guard !values.toggle("no-wait") else {
-            invocation.print(report) { $0.id + "\n" }
-            return preview.warning == nil ? .success : .partial
-        }
-        console.printMessage("job \(id) started")
-        return try await JobWatcher(id: id, invocation: invocation).wait(client, from: report)
+        let code = try await JobWatcher.start(.grep(work), client, invocation)
+        return values.toggle("no-wait") && preview.warning != nil ? .partial : code
     }
 
     private func confirm(_ preview: ChangePreview) throws(CommandError) {

@@ -9,6 +9,10 @@ extension Job {
 
     /// The counts, such as `12 of 40 documents deleted, 3 of 16 parts done`.
     var progress: String {
+        if case .compact = specification {
+            let text = "\(doneParts - counts.rejected) of \(parts.count) nodes fully compacted"
+            return isFinished ? text : text + ", \(position / max(1, parts.count)) % done"
+        }
         var (total, verb) = ("", "stored")
         if case .grep(let work) = specification {
             verb = work.action == .delete ? "deleted" : "set to expire"
@@ -72,6 +76,7 @@ extension Job {
     }
 
     private var selection: [(name: String, value: String)] {
+        if case .compact = specification { return [] }
         guard case .grep(let work) = specification else { return [("file", subject)] }
         var rows = [(work.query.options.inverted ? "not pattern" : "pattern", subject)]
         if isFinished { rows = [] }

@@ -1,15 +1,29 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// The commands that show and cancel jobs.
+/// The commands that show and cancel jobs, and `compact`.
 extension Command {
     package static let jobs = Command(
-        "jobs", summary: "List jobs: deletions and expiries by pattern, and imports.",
+        "jobs", summary: "List jobs: deletions and expiries by pattern, imports and compactions.",
         details: [
             "`grepvine grep --delete`, `grepvine grep --expire` and `grepvine import` start jobs."
                 + " Users see their own jobs, and administrators all. A finished job is kept for"
                 + " a day, or until 64 later ones have finished."
         ], run: listJobs)
+
+    package static let compact = Command(
+        "compact", summary: "Remove deleted and overwritten values from memory and disk.",
+        details: [
+            "Starts a job in which every node rewrites its data and replaces its compression"
+                + " dictionaries, while it serves requests. Only administrators may run it.",
+            "Exit code 3 means that values may remain, for example on a node that is down. The"
+                + " command names the nodes and reasons. Interrupting it does not stop the job.",
+        ]
+    ) { invocation in
+        try await invocation.cluster.use {
+            try await JobWatcher.start(.compact([]), $0, invocation)
+        }
+    }
 
     package static let jobsList = Command(
         "jobs list", summary: "List jobs, like `grepvine jobs`.", run: listJobs)

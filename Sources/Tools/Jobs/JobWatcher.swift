@@ -19,6 +19,31 @@ struct JobWatcher {
             + " `grepvine jobs cancel \(id)`"
     }
 
+    /// Creates a job and, unless `--no-wait` was given, waits for it.
+    static func start(_ work: JobSpecification, _ client: Client, _ invocation: Invocation)
+        async throws -> ExitCode
+    {
+        // With an ID of its own, the client can repeat the request after a lost reply.
+        let id = String(UInt64.random(in: 1 << 44..<1 << 48), radix: 16)
+        let report: JobReport
+        do {
+            report = try await client.jobs(.create(work, id: id))
+        } catch {
+            guard error.code == .timedOut || error.code == .disconnected || !error.isDefinite else {
+                throw error
+            }
+            throw CommandError(
+                "\(error.code.rawValue): \(error.cause); the job may have started, see"
+                    + " `grepvine jobs show \(id)`")
+        }
+        guard !invocation.values.toggle("no-wait") else {
+            invocation.print(report) { $0.id + "\n" }
+            return .success
+        }
+        invocation.console.printMessage("job \(id) started")
+        return try await JobWatcher(id: id, invocation: invocation).wait(client, from: report)
+    }
+
     /// - Parameter known: The report of the job's creation, if the command has created it.
     func wait(_ client: Client, from known: JobReport? = nil, timeout: Duration? = nil)
         async throws -> ExitCode
@@ -67,11 +92,17 @@ struct JobWatcher {
     private func finish(_ report: JobReport) -> ExitCode {
         invocation.print(report) { $0.summary + "\n" }
         guard let job = report.jobs.first else { return .failure }
+        if case .compact = job.specification {
+            console.printMessage(
+                "what remains: the names of deleted keys in \(job.counts.skipped) tombstones and in"
+                    + " the change feed's history, and bytes in buffers and freed disk blocks"
+            )
+        }
         guard job.state == .completed, job.counts.rejected == 0 else {
             for line in job.errorLines { console.printMessage("grepvine: \(line)") }
             return .partial
         }
-        if job.specification.runsOnNodes, job.repeatedParts > 0 {
+        if case .grep = job.specification, job.repeatedParts > 0 {
             console.printMessage(
                 "grepvine: \(job.repeatedParts) of \(job.parts.count) parts had to be resumed, so"
                     + " the counts may be too low")

@@ -7,7 +7,7 @@ extension Command {
         .grep, .watch, .keys, .stats, .top,
         .get, .set, .del, .ttl, .expire, .lock, .mcp, .status, .ready,
         .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
-        .jobs, .jobsList, .jobsShow, .jobsCancel, .jobsWait,
+        .jobs, .jobsList, .jobsShow, .jobsCancel, .jobsWait, .compact,
         .explain, .inspect, .backupCreate, .backupVerify, .backupList, .restore, .repair,
         .awaitSync, .configShow, .configCheck, .configList, .configSet, .ruleSet, .ruleList,
         .ruleShow,

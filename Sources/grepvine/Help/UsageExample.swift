@@ -104,6 +104,7 @@ extension Command {
         "jobs list": [UsageExample("jobs list", "list the running and the recently finished jobs")],
         "jobs show": [UsageExample("jobs show 5f3a9c01d2e4", "show the progress on each node")],
         "jobs cancel": [UsageExample("jobs cancel 5f3a9c01d2e4", "stop a job")],
+        "compact": [UsageExample("compact", "finish an erasure on all nodes")],
         "jobs wait": [
             UsageExample("jobs wait 5f3a9c01d2e4 --timeout 10m", "wait for at most ten minutes")
         ],

@@ -3,7 +3,9 @@ import GrepvineTools
 
 /// Flags of `jobs`, and those with which `grep` starts a job.
 extension Setting {
-    static let jobCommands = ["jobs", "jobs list", "jobs show", "jobs cancel", "jobs wait"]
+    static let jobCommands = [
+        "jobs", "jobs list", "jobs show", "jobs cancel", "jobs wait", "compact",
+    ]
 
     static let jobs: [Setting] = [
         Setting(
@@ -25,6 +27,9 @@ extension Setting {
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(30 * 86_400))), .connection,
             for: ["jobs wait"],
             "Maximum time to wait; the job continues afterwards. Default: no limit."),
+        Setting(
+            flag: "no-wait", .toggle, .general, for: ["compact"],
+            "Print the job's ID as soon as it has started."),
         Setting(flag: "json", .toggle, .output, for: jobCommands, "Print each job as a JSON line."),
     ]
 }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import TestSupport
 import Testing
 
@@ -109,6 +110,25 @@ struct JobWorkerTests {
         #expect(job.counts.unreadable == (target == .values ? 1 : 0))
         let deleted = try values.keys.filter { try node.text(of: Key($0)) == nil }
         #expect(deleted.sorted() == expected)
+    }
+
+    @Test("a job stores its pattern once, and a compaction removes it", arguments: [false, true])
+    func erasure(isCancelled: Bool) throws {
+        func copies() -> Int {
+            node.test.node.store.snapshot().reduce(0) {
+                $0 + $1.bytes.ranges(of: "ada@".utf8).count
+            }
+        }
+        _ = try report(.create(.grep(GrepJob(GrepQuery("ada@"), .delete)), id: "j"))
+        #expect(try report(.show("j")).jobs.first?.subject == "ada@")
+        if isCancelled { _ = try report(.cancel("j")) }
+        #expect(try finish().subject.isEmpty && copies() == 1)
+        let compaction = JobRequest.create(.compact([]), id: "c")
+        #expect(try node.client(Self.team).failure(of: .job(compaction)) == .permissionDenied)
+        _ = try report(compaction)
+        _ = try finish()
+        let job = try #require(report(.show("c")).jobs.first)
+        #expect(job.state == .completed && job.errors.isEmpty && copies() == 0)
     }
 
     @Test("an expiry job gives the matching documents a time to live")

@@ -25,7 +25,7 @@ def shops(action, customer):
 
 def test_the_guide_erases_one_customer_and_keeps_the_other(new_cluster, spawn, monkeypatch):
     guide = (ROOT / "docs/guides/erasure.md").read_text()
-    find, find_keys, show, delete, delete_keys, list_unreadable, delete_unreadable = map(
+    find, find_keys, show, delete, delete_keys, list_unreadable, delete_unreadable, *_ = map(
         shlex.split, re.findall(r"^    grepvine (.*)", guide, re.M))
     first, second, _ = new_cluster().start(3)
     monkeypatch.setenv("CACHE_URL", f"redis://{HOST}:{first.resp}")

@@ -21,8 +21,8 @@ package struct Job: Hashable, Sendable {
     }
 
     package let id: String
-    /// The work to do. It is `redacted` once the job has finished.
-    package private(set) var specification: JobSpecification
+    /// The work to do. It is `redacted` in the job's record, and everywhere once it has finished.
+    package var specification: JobSpecification
     package let owner: JobOwner
     package let createdAt: WallTime
     package private(set) var updatedAt: WallTime
@@ -69,8 +69,9 @@ package struct Job: Hashable, Sendable {
     /// The name of an imported file, or the pattern of a grep, which is empty once it has finished.
     package var subject: String {
         switch specification {
-        case .grep(let work): isFinished ? "" : work.query.pattern
+        case .grep(let work): isFinished || work.isRedacted ? "" : work.query.pattern
         case .importFile(let work): work.name
+        case .compact: ""
         }
     }
 
@@ -88,10 +89,21 @@ package struct Job: Hashable, Sendable {
     /// - Parameter token: A number that no earlier claim has used.
     package mutating func claim(by worker: String, token: UInt64, now: WallTime) -> JobLease? {
         let worker = Self.truncated(worker, to: Self.maxNameLength)
-        guard !isFinished,
+        guard
             let index = parts.firstIndex(where: { $0.state == .claimed && $0.worker == worker })
                 ?? parts.firstIndex(where: { $0.state != .done && $0.availableAt <= now })
         else { return nil }
+        return claim(index, by: worker, token: token, now: now)
+    }
+
+    /// Leases a part that only this worker can do; nil if it is done.
+    package mutating func claim(_ index: Int, by worker: String, token: UInt64, now: WallTime)
+        -> JobLease?
+    {
+        guard !isFinished, parts.indices.contains(index), parts[index].state != .done else {
+            return nil
+        }
+        let worker = Self.truncated(worker, to: Self.maxNameLength)
         (parts[index].state, parts[index].worker, parts[index].token) = (.claimed, worker, token)
         parts[index].availableAt = now + Self.leaseDuration
         parts[index].attempts += 1
@@ -130,6 +142,16 @@ package struct Job: Hashable, Sendable {
         if doneParts == parts.count { state = .completed }
         if isFinished { specification = specification.redacted }
         return part.state == .claimed
+    }
+
+    /// Ends the part of an unreachable node as rejected, unless the node holds a current lease.
+    package mutating func giveUp(_ index: Int, of node: String, token: UInt64, now: WallTime) {
+        guard parts.indices.contains(index), parts[index].isWaiting(at: now),
+            let lease = claim(index, by: node, token: token, now: now)
+        else { return }
+        let error = JobError(code: "unreached", message: "the node is down or unreachable")
+        let progress = JobProgress(counts: JobCounts(rejected: 1), errors: [error])
+        _ = record(progress, .complete, under: lease, now: now)
     }
 
     /// Ends a running job. Workers notice it at their next report.

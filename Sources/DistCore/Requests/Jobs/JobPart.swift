@@ -30,7 +30,8 @@ package struct JobPart: Hashable, Sendable {
     }
 }
 
-/// Numbers of documents, of one part or of a whole job.
+/// Numbers of documents, of one part or of a whole job. A compaction counts the tombstones that
+/// remain as `skipped`, and the nodes on which values may remain as `rejected`.
 package struct JobCounts: Hashable, Sendable {
     /// Documents that were deleted, expired or stored.
     package var applied: Int

@@ -5,17 +5,24 @@ package enum JobSpecification: Hashable, Sendable {
     case grep(GrepJob)
     /// Loads a file. Importers claim its parts, which are ranges of bytes.
     case importFile(ImportJob)
+    /// Removes dead values from memory and disk. Each node has one part, whose cursor is a
+    /// percentage. The node that creates the job fills in the members.
+    case compact([NodeID])
 
-    /// The name of the kind in listings: `delete`, `expire` or `import`.
+    /// The name of the kind in listings: `delete`, `expire`, `import` or `compact`.
     package var kind: String {
-        guard case .grep(let job) = self else { return "import" }
-        return job.action == .delete ? "delete" : "expire"
+        switch self {
+        case .grep(let job): job.action == .delete ? "delete" : "expire"
+        case .importFile: "import"
+        case .compact: "compact"
+        }
     }
 
     /// The specification without the texts of its query, which may be the personal data that the
     /// job erases. Their hash replaces the pattern, so that a repeated request is still recognised.
-    var redacted: JobSpecification {
-        guard case .grep(var job) = self else { return self }
+    package var redacted: JobSpecification {
+        guard case .grep(var job) = self, !job.isRedacted else { return self }
+        job.isRedacted = true
         let texts = [job.query.pattern] + job.query.filter.texts
         var bytes: [UInt8] = []
         for text in texts { bytes += "\(text.utf8.count):\(text)".utf8 }
@@ -31,16 +38,19 @@ package enum JobSpecification: Hashable, Sendable {
         return .grep(job)
     }
 
-    package var runsOnNodes: Bool { if case .grep = self { true } else { false } }
+    package var runsOnNodes: Bool { if case .importFile = self { false } else { true } }
+    package var isRedacted: Bool { if case .grep(let job) = self { job.isRedacted } else { false } }
 
     /// The partition numbers or byte offsets of each part.
     package var ranges: [Range<Int>] {
-        let (size, step) =
-            switch self {
-            case .grep: (Partition.count, Partition.count / GrepJob.partCount)
-            case .importFile(let job):
-                (job.size, max(1, job.partSize, (job.size + Job.maxParts - 1) / Job.maxParts))
-            }
+        let (size, step): (Int, Int)
+        switch self {
+        case .compact(let nodes): return nodes.map { _ in 0..<100 }
+        case .grep: (size, step) = (Partition.count, Partition.count / GrepJob.partCount)
+        case .importFile(let job):
+            size = job.size
+            step = max(1, job.partSize, (size + Job.maxParts - 1) / Job.maxParts)
+        }
         return stride(from: 0, to: max(1, size), by: step).map { $0..<min(size, $0 + step) }
     }
 
@@ -49,12 +59,14 @@ package enum JobSpecification: Hashable, Sendable {
         guard Job.isValidID(id) else {
             return "the ID of a job has 1 to \(Job.maxNameLength) letters, digits, - and _"
         }
+        if restarts, runsOnNodes { return "only an import can be restarted" }
         switch self {
+        case .compact: return nil
         case .importFile(let job):
             let length = job.name.utf8.count + job.fingerprint.utf8.count
             return length > Self.maxTextLength ? "the name of the file is too long" : nil
         case .grep(let job):
-            if restarts { return "only an import can be restarted" }
+            if job.isRedacted { return "the job has no query" }
             guard job.query.order == .key, job.query.grouping == nil else {
                 return "the query of a job cannot be sorted by time or counted"
             }
@@ -63,10 +75,9 @@ package enum JobSpecification: Hashable, Sendable {
                 return "the time to live must be between 1 ms and 100 years"
             }
             let (query, filter) = (job.query, job.query.filter)
-            let texts = [query.pattern] + filter.texts
-            let length = texts.reduce(query.keyPrefix.count) { $0 + $1.utf8.count }
+            let length = filter.texts.reduce(query.keyPrefix.count) { $0 + $1.utf8.count }
             if length > Self.maxTextLength {
-                return "the pattern and filters of a job have \(length) bytes, the limit is"
+                return "the filters of a job have \(length) bytes, the limit is"
                     + " \(Self.maxTextLength)"
             }
             if let problem = filter.sizeProblem { return problem }
@@ -81,10 +92,12 @@ package enum JobSpecification: Hashable, Sendable {
 
     /// Returns whether a request with this specification repeats the one that created a job.
     package func describesSameWork(as stored: Job) -> Bool {
-        switch (stored.isFinished ? redacted : self, stored.specification) {
+        let isRedacted = stored.isFinished || stored.specification.isRedacted
+        return switch (isRedacted ? redacted : self, stored.specification) {
         case (.grep(let new), .grep(let old)): new.query == old.query && new.action == old.action
         case (.importFile(let new), .importFile(let old)):
             new.size == old.size && new.fingerprint == old.fingerprint
+        case (.compact, .compact): true
         default: false
         }
     }
@@ -108,6 +121,8 @@ package struct GrepJob: Hashable, Sendable {
     package var cutoff: HybridTimestamp?
     /// The number of documents that the creator counted, for showing progress.
     package var expectedCount: Int?
+    /// Whether a hash has replaced the texts of the query, which therefore must not be run.
+    package var isRedacted = false
 
     /// Each part scans the nodes' segments once, so there are few of them.
     package static let partCount = 16

@@ -150,17 +150,23 @@ extension AntiEntropy {
             id, &context)
     }
 
-    /// Records that both replicas match up to `limit`. The time of the match is moved back by the
-    /// clock tolerance, because an earlier write from a node with a fast clock can have a timestamp
-    /// above `limit`.
+    /// Returns a time before which all writes have timestamps up to `limit`, even those from a node
+    /// with a fast clock; nil if the cluster time is unknown.
+    private func time(coveredBy limit: HybridTimestamp, _ context: borrowing NodeContext)
+        -> Instant?
+    {
+        guard context.time.isKnown else { return nil }
+        return context.now.instant - (context.now.wall - limit.wall + VersionClock.tolerance)
+    }
+
+    /// Records that both replicas match up to `limit`.
     private mutating func recordMatch(
         _ partitions: [Partition], upTo limit: HybridTimestamp, by peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        update(peer) { $0.unrepaired.subtract(PartitionSet(partitions)) }
-        guard context.time.isKnown else { return }
-        let age = context.now.wall - limit.wall + VersionClock.tolerance
-        replica.recordMatch(partitions, by: peer, at: context.now.instant - age, context)
+        let time = time(coveredBy: limit, context)
+        update(peer) { $0.record(reconciled: partitions, before: time) }
+        if let time { replica.recordMatch(partitions, by: peer, at: time, context) }
     }
 
     /// Removes partitions from this node's queue because the peer is reconciling them. If both
@@ -298,10 +304,11 @@ extension AntiEntropy {
             context.enter(outer)
         }
         exchange.span?.end(exchange.deadline <= context.now.instant ? .timedOut : nil)
+        let time = time(coveredBy: exchange.limit, context)
         update(id.peer) { state in
             state.runningExchanges = max(0, state.runningExchanges - 1)
             state.result.combine(exchange.result)
-            if exchange.isComplete { state.unrepaired.subtract(PartitionSet(exchange.partitions)) }
+            if exchange.isComplete { state.record(reconciled: exchange.partitions, before: time) }
         }
         startExchanges(&context, replica)
         guard let state = peerStates[id.peer], state.runningExchanges == 0,

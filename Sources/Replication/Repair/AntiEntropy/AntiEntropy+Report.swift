@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineStorage
 
 /// Manual repair requests and the status report of `grepvine repair`.
 extension AntiEntropy {
@@ -64,6 +65,27 @@ extension AntiEntropy {
     /// never has.
     package func inSyncAges(_ context: borrowing NodeContext) -> [Duration?] {
         sharedPartitions(context).map { age(of: $0, context) { $0.inSyncAt } }
+    }
+
+    /// Counts the partitions in which this node may hold a value that another owner had replaced
+    /// before `time`: those that await a reachable owner, and those that await an unreachable one.
+    func reconciliation(
+        since time: Instant, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> (pending: Int, unreachable: Int) {
+        var counts = (pending: 0, unreachable: 0)
+        for partition in Partition.all where replica.store.keys(in: partition) > 0 {
+            let owners = context.topology?.establishedOwners(of: partition) ?? []
+            let awaited = owners.filter {
+                $0 != context.id
+                    && peerStates[$0]?.reconciledAt[Int(partition.number)] ?? .start <= time
+            }
+            if awaited.contains(where: { context.isReachable($0) }) {
+                counts.pending += 1
+            } else if !awaited.isEmpty {
+                counts.unreachable += 1
+            }
+        }
+        return counts
     }
 
     private func sharedPartitions(_ context: borrowing NodeContext) -> [Partition] {

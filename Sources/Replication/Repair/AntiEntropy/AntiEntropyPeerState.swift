@@ -47,6 +47,17 @@ package struct AntiEntropyPeerState {
     /// have matched; nil if there is none. Unlike `inSyncAt`, this ignores comparisons initiated by
     /// the peer, whose request may have been sent long before it arrived.
     package private(set) var verifiedAt = [Instant?](repeating: nil, count: Partition.count)
+    /// For each partition, a time before which the peer stored nothing that this node lacks. Unlike
+    /// `verifiedAt`, it advances under constant writes.
+    private(set) var reconciledAt = [Instant](repeating: .start, count: Partition.count)
+
+    /// Records that an exchange has left no difference among the writes before `time`, if known.
+    mutating func record(reconciled partitions: [Partition], before time: Instant?) {
+        unrepaired.subtract(PartitionSet(partitions))
+        for number in partitions.map({ Int($0.number) }) {
+            reconciledAt[number] = max(reconciledAt[number], time ?? .start)
+        }
+    }
 
     mutating func recordDifferences(_ count: Int, in partitions: Int) {
         lastEstimate = (count, max(1, partitions))
@@ -73,5 +84,6 @@ package struct AntiEntropyPeerState {
     mutating func record(verified partition: Partition, now: Instant) {
         record(inSync: partition, now: now)
         verifiedAt[Int(partition.number)] = requestSentAt
+        reconciledAt[Int(partition.number)] = requestSentAt
     }
 }

@@ -13,6 +13,20 @@ extension Job {
     }
 }
 
+extension JobSpecification {
+    package func encoded() -> [UInt8] {
+        var writer = MsgpackWriter()
+        writer.write(self)
+        return writer.bytes
+    }
+
+    package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
+        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
+            try reader.readJobSpecification()
+        }
+    }
+}
+
 extension JobIndex {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
@@ -59,10 +73,15 @@ extension MsgpackWriter {
     }
 
     mutating func write(_ specification: JobSpecification) {
-        writeArray(count: 5)
         switch specification {
+        case .compact(let nodes):
+            writeArray(count: 2)
+            write(4)
+            writeArray(count: nodes.count)
+            for node in nodes { write(node) }
         case .grep(let job):
-            write(1)
+            writeArray(count: 5)
+            write(job.isRedacted ? 3 : 1)
             write(job.query)
             if case .expire(let ttl) = job.action {
                 write(ttl.wholeMilliseconds)
@@ -72,6 +91,7 @@ extension MsgpackWriter {
             write(optional: job.cutoff?.rawValue)
             write(optional: job.expectedCount)
         case .importFile(let job):
+            writeArray(count: 5)
             write(2)
             write(job.name)
             write(count: job.size)
@@ -147,22 +167,26 @@ extension MsgpackReader {
     }
 
     mutating func readJobSpecification() throws(MsgpackError) -> JobSpecification {
-        try enterArray(exactly: 5)
-        switch try readUInt() {
-        case 1:
+        let (count, kind) = (try readArrayCount(), try readUInt())
+        switch (kind, count) {
+        case (1, 5), (3, 5):
             // An unknown field may narrow the query, so without it the job could delete other keys.
             let query = try readGrepQuery(skipsUnknownFields: false)
             let action: GrepJob.Action =
                 try readNilIfPresent() ? .delete : .expire(.milliseconds(try readInt()))
-            return .grep(
-                GrepJob(
-                    query, action, cutoff: try readOptionalUInt().map(HybridTimestamp.init),
-                    expectedCount: try readOptionalCount()))
-        case 2:
+            var job = GrepJob(
+                query, action, cutoff: try readOptionalUInt().map(HybridTimestamp.init),
+                expectedCount: try readOptionalCount())
+            job.isRedacted = kind == 3
+            return .grep(job)
+        case (2, 5):
             return .importFile(
                 ImportJob(
                     name: try readString(), size: try readCount(), fingerprint: try readString(),
                     partSize: try readCount()))
+        case (4, 2):
+            return .compact(
+                try readList { (reader) throws(MsgpackError) in try reader.readNodeID() })
         default: throw .invalid("the kind of a job")
         }
     }

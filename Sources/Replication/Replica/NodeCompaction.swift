@@ -1,0 +1,115 @@
+package import GrepvineDistCore
+import GrepvineStorage
+
+/// One node's share of `grepvine compact` (docs/design/erasure.md).
+///
+/// The node waits until earlier deletions have taken effect in its store, rewrites the store, and
+/// has the old files deleted. A stage that stalls is abandoned and reported, so the work ends.
+package struct NodeCompaction {
+    private enum Stage: Equatable {
+        case repairing, collecting, sealing, rewriting
+        /// Waiting for the checkpoint with this sequence number.
+        case checkpointing(UInt64)
+        case finished
+    }
+
+    private let start: MonotonicAndWallTime
+    private var stage = Stage.repairing
+    /// The least work that the stage has had left, and since when.
+    private var lowest: (remaining: Int, since: Instant)
+    private var nextComparison = Instant.start
+    /// The commit records and large collections that may still hold dead values.
+    private var commits: Set<Key> = []
+    private var collections: ArraySlice<Key> = []
+    private var totalBytes = 0
+    package private(set) var remainingBytes = 0
+    /// The places in which dead values may remain.
+    package private(set) var errors: [JobError] = []
+
+    /// Longer than the time for which `OrphanChunkCollector` spares a chunk by default.
+    private static let stallTimeout = Duration.seconds(60)
+    private static let collectionsPerStep = 50
+
+    package init(now: MonotonicAndWallTime) { (start, lowest) = (now, (.max, now.instant)) }
+
+    package var isFinished: Bool { stage == .finished }
+    package var percentDone: Int { (totalBytes - remainingBytes) * 99 / max(1, totalBytes) }
+
+    /// Checks the current stage. Called every 100 ms; `StoreMaintenance` moves the records.
+    package mutating func step(
+        _ antiEntropy: inout AntiEntropy, _ handoff: HintedHandoff, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let now = context.now.instant
+        switch stage {
+        case .repairing:
+            // The store keeps an expired value for a second.
+            guard now - start.instant > .seconds(1) else { return }
+            if nextComparison <= now {
+                antiEntropy.compareNow(&context)
+                nextComparison = now + .seconds(1)
+            }
+            let (pending, unreachable) = antiEntropy.reconciliation(
+                since: start.instant, context, replica)
+            guard hasEnded(remaining: pending, now) else { return }
+            note(pending + unreachable, "unrepaired", "partitions not compared with all owners")
+            commits = replica.store.commitRecords
+            collections = replica.store.collectionsWithChunks.sorted()[...]
+            stage = .collecting
+        case .collecting: collect(handoff, &context, &replica)
+        case .sealing:
+            let hasBegun = replica.beginFullCompaction()
+            guard hasEnded(remaining: hasBegun ? 0 : 1, now) else { return }
+            totalBytes = replica.store.bytesAwaitingFullCompaction
+            (remainingBytes, stage) = (totalBytes, hasBegun ? .rewriting : .finished)
+            note(hasBegun ? 0 : replica.store.dataBytes, "no-space", "bytes not rewritten")
+        case .rewriting:
+            remainingBytes = replica.store.bytesAwaitingFullCompaction
+            guard hasEnded(remaining: remainingBytes, now) else { return }
+            note(remainingBytes, "no-space", "bytes not rewritten")
+            note(replica.endFullCompaction(), "dictionaries", "old dictionaries still in use")
+            stage = replica.isPersistent ? .checkpointing(replica.requestCheckpoint()) : .finished
+        case .checkpointing(let sequence):
+            let count = replica.persistence.durableSequence < sequence ? 1 : 0
+            guard hasEnded(remaining: count, now) else { return }
+            note(count, "old-files", "checkpoints that must be written before files are deleted")
+            stage = .finished
+        case .finished: break
+        }
+    }
+
+    /// Waits for the components that remove commit records, orphaned chunks and hints.
+    private mutating func collect(
+        _ handoff: HintedHandoff, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        commits.formIntersection(replica.store.commitRecords)
+        let limit = HybridTimestamp(start.wall + VersionClock.tolerance)
+        for _ in 0..<min(collections.count, Self.collectionsPerStep) {
+            let key = collections.removeFirst()
+            if OrphanChunkCollector.hasOrphans(key, upTo: limit, &context, &replica) {
+                collections.append(key)
+            }
+        }
+        let hinted = handoff.targets.filter { $0.value.oldest ?? .distantFuture <= start.instant }
+        let replaying = hinted.keys.count { context.isReachable($0) }
+        let remaining = commits.count + collections.count + replaying
+        guard hasEnded(remaining: remaining, context.now.instant) else { return }
+        note(commits.count, "transactions", "commit records of unfinished transactions")
+        note(collections.count, "chunks", "collections whose dropped chunks are still stored")
+        note(hinted.count, "hints", "nodes whose missed writes are kept in memory")
+        replica.replyCache.removeAll(now: context.now.instant)
+        stage = .sealing
+    }
+
+    /// Returns whether the stage has no work left, or has stalled.
+    private mutating func hasEnded(remaining: Int, _ now: Instant) -> Bool {
+        if remaining < lowest.remaining { lowest = (remaining, now) }
+        guard remaining == 0 || now - lowest.since > Self.stallTimeout else { return false }
+        lowest = (.max, now)
+        return true
+    }
+
+    private mutating func note(_ count: Int, _ code: String, _ subject: String) {
+        if count > 0 { errors.append(JobError(code: code, message: "\(subject): \(count)")) }
+    }
+}
