@@ -1,4 +1,4 @@
-import GrepvineDistCore
+public import GrepvineDistCore
 
 /// Reading and changing parts of a JSON document. An owner of the key evaluates the path, so the
 /// rest of the document is not sent to the client.
@@ -19,7 +19,7 @@ extension Client {
         _ key: some GrepvineKeyConvertible, path: String, as type: Value.Type,
         timeout: Duration? = nil
     ) async throws -> [Value]? {
-        switch try await run("json.get", key, path, as: .get, timeout) {
+        switch try await run("json.get", key, path, as: .get, timeout).reply {
         case .null: return nil
         case .bytes(let json): return try decodeJSON(json, of: key.grepvineKey, as: [Value].self)
         default: throw Failure.unexpectedResponse
@@ -32,24 +32,27 @@ extension Client {
     /// applies. Only the path `$` creates a key. A majority of the key's owners must be reachable.
     /// The other parameters are those of `get(_:path:as:timeout:)`.
     ///
+    /// - Returns: The version of the document, for `GrepvineSession.record(_:of:)`.
     /// - Throws: `badValue` if the value cannot be encoded. `badRequest` if the path is invalid or
     ///   has no parent, the stored value is not JSON, or the result violates a schema or a limit.
     ///   If a failure's `isDefinite` is false, the change may have been applied.
+    @discardableResult
     public func set(
         _ key: some GrepvineKeyConvertible, path: String, json value: some Encodable,
         timeout: Duration? = nil
-    ) async throws {
+    ) async throws -> GrepvineVersion {
         try await write("json.set", key, path, try encodeJSON(value), timeout)
     }
 
     /// Atomically applies a merge patch (RFC 7396) to the values at a path, like `JSON.MERGE`.
     ///
-    /// A member that the patch encodes as null is removed. The other parameters, the guarantees
-    /// and the failures are those of `set(_:path:json:timeout:)`.
+    /// A member that the patch encodes as null is removed. The other parameters, the result, the
+    /// guarantees and the failures are those of `set(_:path:json:timeout:)`.
+    @discardableResult
     public func merge(
         _ key: some GrepvineKeyConvertible, path: String = "$", json patch: some Encodable,
         timeout: Duration? = nil
-    ) async throws {
+    ) async throws -> GrepvineVersion {
         try await write("json.merge", key, path, try encodeJSON(patch), timeout)
     }
 
@@ -62,8 +65,8 @@ extension Client {
     public func delete(_ key: some GrepvineKeyConvertible, path: String, timeout: Duration? = nil)
         async throws -> Int
     {
-        guard case .integer(let count) = try await run("json.del", key, path, as: .update, timeout)
-        else { throw Failure.unexpectedResponse.indefinite }
+        let reply = try await run("json.del", key, path, as: .update, timeout).reply
+        guard case .integer(let count) = reply else { throw Failure.unexpectedResponse.indefinite }
         return Int(count)
     }
 
@@ -80,7 +83,7 @@ extension Client {
         timeout: Duration? = nil
     ) async throws -> [Number?] {
         let step = try encodeJSON(amount)
-        let reply = try await run("json.numincrby", key, path, [step], as: .increment, timeout)
+        let (reply, _) = try await run("json.numincrby", key, path, [step], as: .increment, timeout)
         do throws(Failure) {
             guard case .byProtocol(.bytes(let json), _) = reply else { throw .unexpectedResponse }
             return try decodeJSON(json, of: key.grepvineKey, as: [Number?].self)
@@ -92,20 +95,22 @@ extension Client {
     private func write(
         _ name: String, _ key: some GrepvineKeyConvertible, _ path: String, _ json: [UInt8],
         _ timeout: Duration?
-    ) async throws {
-        guard try await run(name, key, path, [json], as: .update, timeout) == .ok else {
+    ) async throws -> GrepvineVersion {
+        let (reply, version) = try await run(name, key, path, [json], as: .update, timeout)
+        guard reply == .ok else {
             throw Failure(.badRequest, "the parent of \(path) is no object; nothing was written")
         }
+        return version
     }
 
     private func run(
         _ name: String, _ key: some GrepvineKeyConvertible, _ path: String,
         _ operands: [[UInt8]] = [], as operation: ObservedOperation.Name, _ timeout: Duration?
-    ) async throws -> CommandReply {
-        guard path.hasPrefix("$") else {
-            throw Failure(.badRequest, "a JSON path begins with $; nothing was sent")
+    ) async throws -> (reply: CommandReply, version: Version) {
+        guard ["$", "$.", "$["].contains(path.prefix(2)) else {
+            throw Failure(.badRequest, "a JSON path begins with $. or $[; nothing was sent")
         }
         let command = AtomicCommand([Array(name.utf8), Array(path.utf8)] + operands)
-        return try await observe(operation) { try await execute(command, on: key, timeout).reply }
+        return try await observe(operation) { try await execute(command, on: key, timeout) }
     }
 }

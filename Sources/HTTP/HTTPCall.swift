@@ -40,6 +40,7 @@ struct HTTPCall {
     /// The memory that holds the body, in bytes.
     private(set) var bodyBytes = 0
     private var isDecoding = false
+    private var workerTask: WorkerTask?
     private var isCounted = false
 
     init(_ request: HTTPRequest, id: String, caller: Caller, lastNumber: UInt64, now: Instant) {
@@ -105,11 +106,21 @@ struct HTTPCall {
 
     /// Has a worker thread decode a value. The handler gets `Entry.decodingResponse` or a failure.
     mutating func decode(_ entry: Entry, _ node: inout Node) {
-        let (time, id) = (node.now.wall, nextRequestID())
-        let effect = NodeEffect.decode({ entry.decodingResponse(at: time) }, id)
-        isDecoding = true
-        node.context.budget.hold(entry.value.count, for: decoding)
-        let size = entry.value.count + DecodedValue.maxBytes
+        let time = node.now.wall
+        runOnWorker(holding: entry.value.count, &node) { entry.decodingResponse(at: time) }
+    }
+
+    /// Has a worker thread compute the handler's next response from a value of `bytes` bytes.
+    mutating func runOnWorker(
+        holding bytes: Int, _ node: inout Node, _ work: @escaping @Sendable () -> Response
+    ) {
+        let task = WorkerTask(work)
+        let effect = NodeEffect.decode(
+            { [weak task] in task?.run() ?? .failure(Failure(.cancelled, "the call has ended")) },
+            nextRequestID())
+        (workerTask, isDecoding) = (task, true)
+        node.context.budget.hold(bytes, for: decoding)
+        let size = bytes + DecodedValue.maxBytes
         if node.context.reserve(size, for: decoding, then: .effect(effect)) {
             node.context.effects.append(effect)
         }
@@ -145,7 +156,16 @@ struct HTTPCall {
     mutating func releaseMemory(_ node: inout Node) {
         holdBody(0, &node)
         if isDecoding { node.context.budget.release(decoding) }
+        workerTask = nil
     }
+}
+
+/// Work that a call has queued for a worker thread. Only the call retains it, so that a client
+/// which disconnects leaves neither its value nor its work in the queue.
+private final class WorkerTask: Sendable {
+    let run: @Sendable () -> Response
+
+    init(_ run: @escaping @Sendable () -> Response) { self.run = run }
 }
 
 /// Responses. The body is left out for HEAD, and for the statuses 204 and 304.

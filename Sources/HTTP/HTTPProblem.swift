@@ -41,8 +41,6 @@ struct HTTPProblem: Error, Equatable {
         HTTPProblem(400, Failure.Code.badRequest.rawValue, detail)
     }
 
-    static let notJSON = HTTPProblem(409, "wrong-type", "the key does not hold a JSON document")
-
     static func notFound(_ detail: String) -> HTTPProblem { HTTPProblem(404, "not-found", detail) }
 
     /// Creates the problem for a failure, or for a response of a type that was not asked for.

@@ -247,6 +247,7 @@ extension CommandFailure {
 
     /// The error from reading the stored value, which has the wrong type if it is not JSON.
     fileprivate init(stored violation: SchemaViolation) {
-        self = violation.kind == .invalidJSON ? .wrongType : Self(violation)
+        let text = "WRONGTYPE the value is not a JSON document: \(violation.reason)"
+        self = violation.kind == .invalidJSON ? Self(text: text) : Self(violation)
     }
 }

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineDocuments
 
-/// The path of a JSON command. One that does not begin with `$` is a legacy path of RedisJSON, such
-/// as `.a.b` or `a[0]`, whose reply has one value instead of an array.
+/// The path of a JSON command. One that does not begin with the root `$` is a legacy path of
+/// RedisJSON, such as `.a.b`, `a[0]` or `$ref`, whose reply has one value instead of an array.
 struct JSONPathArgument {
     static let root = Array(".".utf8)
 
@@ -17,11 +17,12 @@ struct JSONPathArgument {
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw CommandFailure(text: "ERR invalid JSON path: the text is not valid UTF-8")
         }
-        (self.text, isLegacy) = (text, !text.hasPrefix("$"))
+        self.text = text
+        isLegacy = !["$", "$.", "$[", "$ "].contains(text.prefix(2))
         var segments = text.dropFirst(isLegacy ? 0 : 1)
         if isLegacy, !text.hasPrefix(".") { segments = "." + segments }
         if text == "." || segments.hasPrefix(".[") { segments.removeFirst() }
-        do { query = try type.init("$" + segments) } catch {
+        do { query = try type.init(commandPath: "$" + segments) } catch {
             throw CommandFailure(text: "ERR invalid JSON path: \(error)")
         }
     }

@@ -25,10 +25,11 @@ package struct JSONEditor {
     private var copied = 0
     private var editCount = 0
     private var mergedCount = 0
-    /// The names of the removed members, by the offset of their object.
-    private var removedNames: [Int: Set<[UInt8]>] = [:]
+    /// The offset of the last removed member of each name, by the offset of their object.
+    private var removedNames: [Int: [[UInt8]: Int]] = [:]
 
-    /// Returns the edited text and the number of edits made. An edit within another is left out.
+    /// Returns the edited text and the number of edits made. An edit within another is left out,
+    /// unless it lies in a member that a merge does not change.
     ///
     /// - Parameters:
     ///   - edits: The edits by the offset at which their value starts.
@@ -87,10 +88,12 @@ package struct JSONEditor {
     }
 
     private mutating func editMember(of object: Int) throws(SchemaViolation) -> Bool {
-        let name = reader.string
-        if removedNames[object]?.contains(name) == true { return try skipValue(keeping: false) }
+        let (name, offset) = (reader.string, reader.offset)
+        if let last = removedNames[object]?[name], offset < last {
+            return try skipValue(keeping: false)
+        }
         let stays = try editValue()
-        if !stays { removedNames[object, default: []].insert(name) }
+        if !stays { removedNames[object, default: [:]][name] = offset }
         return stays
     }
 
@@ -137,7 +140,7 @@ package struct JSONEditor {
         var found: Set<Int> = []
         let (end, isEmpty) = try editItems { (editor) throws(SchemaViolation) in
             guard let position = patch.positions[editor.reader.string] else {
-                return try editor.skipValue(keeping: true)
+                return try editor.editValue()
             }
             found.insert(position)
             let member = patch.members[position].patch

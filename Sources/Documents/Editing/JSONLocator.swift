@@ -1,7 +1,8 @@
 /// A compiled JSON path. `JSONQuery` is the only one, but needs regular expressions. This protocol
 /// lets the commands that use paths compile in parallel with those.
 package protocol JSONLocator: Sendable {
-    init(_ text: String) throws
+    /// Parses a path of RFC 9535, with the unquoted names of RedisJSON, such as `$.users.42`.
+    init(commandPath text: String) throws
 
     var isRoot: Bool { get }
     /// Whether the path selects at most one value in any document.

@@ -1,6 +1,5 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineDocuments
 import GrepvineEngine
 import GrepvineReplication
 import GrepvineSearch
@@ -14,6 +13,8 @@ struct KeyReadHandler: HTTPHandler {
     private var level = Consistency.quorum
     /// The state of a read with `decode`.
     private var decoding: DecodedRead?
+    /// The read whose path a worker thread is evaluating.
+    private var pathRead: PathRead?
 
     static let linesHeader = "grepvine-lines"
 
@@ -51,6 +52,9 @@ struct KeyReadHandler: HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
+        if let read = pathRead {
+            return try send(read.selection(from: response), read.headers, &call, &output)
+        }
         guard decoding == nil || call.reservePages(after: response, &node) else { return }
         let step: DecodedRead.Step?
         do throws(Failure) { step = try decoding?.receive(response) } catch {
@@ -66,7 +70,7 @@ struct KeyReadHandler: HTTPHandler {
         }
     }
 
-    private func respond(
+    private mutating func respond(
         with entry: Entry?, _ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         // A cache may keep the response, but must validate it before each use.
@@ -95,21 +99,27 @@ struct KeyReadHandler: HTTPHandler {
             return call.respond(
                 304, headers: headers + request.finish(.notModified, &node), &output)
         }
-        try send(entry, headers + request.finish(.hit, &node), &call, &output)
+        headers += request.finish(.hit, &node)
+        guard let path else { return try send(entry, headers, &call, &output) }
+        let read = PathRead(path: path, entry: entry, headers: headers)
+        guard !read.isQuick else {
+            return try send(read.selection(from: read.evaluate()), headers, &call, &output)
+        }
+        pathRead = read
+        call.runOnWorker(holding: entry.value.count, &node) { read.evaluate() }
     }
 
-    /// Responds with the requested lines or path of the value, or with a byte range of those.
+    /// Responds with the requested lines of the value, or with a byte range of those.
     private func send(
         _ entry: Entry, _ headers: [HTTPHeader], _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var (headers, body, type) = (headers, entry.value[...], entry.contentType)
         if type.isCollection { type = .bytes }
         if let encodings = decoding?.encodings, !encodings.isEmpty {
-            type = .bytes
+            if path == nil { type = .bytes }
             headers.append(HTTPHeader("grepvine-encodings", encodings.description))
             if encodings.isUnreadable { headers.append(HTTPHeader("grepvine-unreadable", "true")) }
         }
-        if let path { (body, type) = (try Self.select(path, in: entry.value, headers), .json) }
         if let (total, found) = lines?.locate(in: entry.value) {
             let numbers = found.map { "\($0.numbers.lowerBound)-\($0.numbers.upperBound)" } ?? "*"
             headers.append(HTTPHeader(Self.linesHeader, "\(numbers)/\(total)"))
@@ -128,28 +138,6 @@ struct KeyReadHandler: HTTPHandler {
         }
         headers += [.contentType(type.mediaType), HTTPHeader("accept-ranges", "bytes")]
         body.withUnsafeBytes { call.respond(status, headers: headers, body: $0, &output) }
-    }
-
-    /// Returns the value at a singular path, or an array of the values at any other.
-    private static func select(_ path: JSONQuery, in document: [UInt8], _ headers: [HTTPHeader])
-        throws(HTTPProblem) -> ArraySlice<UInt8>
-    {
-        guard document.count <= Record.maxValueSize else {
-            throw HTTPProblem(
-                422, "too-large", "a path applies to at most \(Record.maxValueSize) decoded bytes")
-        }
-        do throws(SchemaViolation) {
-            let values = try path.select(from: document)
-            guard path.isSingular else {
-                var excerpt = JSONExcerpt(of: document)
-                try excerpt.append(array: values)
-                return excerpt.text[...]
-            }
-            if let value = values.first { return value }
-        } catch {
-            throw error.kind == .invalidJSON ? .notJSON : HTTPProblem(422, error.code, error.reason)
-        }
-        throw HTTPProblem(404, "path-not-found", "the path selects nothing", headers: headers)
     }
 
     /// Returns the range to serve; nil for HEAD, and if `If-Range` names another version.

@@ -169,7 +169,9 @@ struct KeyWriteHandler: HTTPHandler {
 
     /// Translates an error of JSON.MERGE at the root. Any that is not listed concerns a size.
     private static func patchProblem(_ error: String, _ node: inout Node) -> HTTPProblem {
-        guard !error.hasPrefix("WRONGTYPE") else { return .notJSON }
+        guard !error.hasPrefix("WRONGTYPE") else {
+            return HTTPProblem(409, "wrong-type", String(error.dropFirst("WRONGTYPE ".count)))
+        }
         for kind in [SchemaViolation.Kind.invalidJSON, .schema] {
             let prefix = "ERR \(kind.rawValue): "
             guard error.hasPrefix(prefix) else { continue }

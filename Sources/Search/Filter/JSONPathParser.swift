@@ -10,6 +10,8 @@ struct JSONPathParser {
     /// The number of paths outside filter selectors.
     private var pathCount = 0
     private var isInFilter = false
+    /// Whether a name outside a filter may begin with a digit and have symbols, as in RedisJSON.
+    var acceptsRedisNames = false
 
     private static let maxNesting = 32
     private static let maxInteger = 1 << 53 - 1
@@ -218,10 +220,12 @@ struct JSONPathParser {
     }
 
     private mutating func name() throws(PatternError) -> [UInt8] {
-        guard let first = peek, Self.isInName(first), !Self.isInInteger(first) else {
-            throw failure("expected a name; write an index as [0] and other names as ['0']")
+        let (start, isLenient) = (next, acceptsRedisNames && !isInFilter)
+        let name = take { Self.isInName($0) || isLenient && "#$%+/:^`".unicodeScalars.contains($0) }
+        guard let first = name.unicodeScalars.first, isLenient || !Self.isInInteger(first) else {
+            throw PatternError(
+                "expected a name; write an index as [0] and other names as ['0']", at: start)
         }
-        let name = take(while: Self.isInName)
         if peek == "(" {
             throw failure("the method .\(name)() is not supported; call functions as length($.a)")
         }

@@ -98,4 +98,10 @@ extension JSONQuery {
         var parser = try JSONPathParser(text)
         self = try parser.parseQuery()
     }
+
+    package init(commandPath text: String) throws(PatternError) {
+        var parser = try JSONPathParser(text)
+        parser.acceptsRedisNames = true
+        self = try parser.parseQuery()
+    }
 }

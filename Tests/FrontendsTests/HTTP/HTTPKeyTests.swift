@@ -142,6 +142,9 @@ struct HTTPKeyTests {
         #expect(http.get("/v1/keys/a?path=$..a").body == "[[1, 2]]")
         #expect(http.get("/v1/keys/a?path=$.b").status == 404)
         #expect(http.get("/v1/keys/a?path=a").status == 400)
+        http.call("PUT /v1/keys/a", body: "[" + String(repeating: "0,", count: 5000) + "7]")
+        #expect(http.get("/v1/keys/a?path=$%5B-1%5D").body == "7")
+        #expect(http.get("/v1/keys/a?path=$.b").status == 404)
     }
 
     @Test("patches and JSON commands obey the rule of their prefix, also in a transaction")
