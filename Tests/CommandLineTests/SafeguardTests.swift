@@ -22,10 +22,14 @@ struct SafeguardTests {
 
     @Test(
         "an empty pattern in a list is refused before anything is counted",
-        arguments: [["-e", "a", "-e", ""], ["-Fx", "-e", "", "-e", "a"], ["-f", "list"], ["a|"]])
+        arguments: [
+            ["-e", "a", "-e", ""], ["-Fx", "-e", "", "-e", "a"], ["-f", "list"], ["a|"],
+            ["-f", "spaces"],
+        ])
     func emptyPattern(flags: [String]) async {
+        let files = ["list": "\n", "spaces": "a\n \r\n"]
         for action in ["--delete", "--expire=1h"] {
-            let run = await ToolRun(["grep", action, "--yes"] + flags, files: ["list": "\n"])
+            let run = await ToolRun(["grep", action, "--yes"] + flags, files: files)
             #expect(run.code == .failure && run.errors.contains("empty"))
         }
     }

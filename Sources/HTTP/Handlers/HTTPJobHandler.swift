@@ -63,6 +63,12 @@ struct HTTPJobHandler: HTTPHandler {
             guard case .text(let text) = given else { throw .badRequest("id must be a string") }
             id = text
         }
+        if value("action") == .text("compact") {
+            guard members.allSatisfy({ ["action", "id"].contains($0.name) }) else {
+                throw .badRequest("a compaction covers all keys, and takes only action and id")
+            }
+            return .create(.compact([]), id: id)
+        }
         let action = try action(value("action"), ttl: value("ttl_ms"))
         do throws(GrepOptionError) {
             let query = try GrepRequestBuilder(members.filter { !own.contains($0.name) }).query
@@ -80,7 +86,8 @@ struct HTTPJobHandler: HTTPHandler {
             let milliseconds = Int(exactly: number), lifetimes.contains(milliseconds)
         else {
             throw .badRequest(
-                "action must be delete, or expire with a ttl_ms from 1 to \(lifetimes.upperBound)")
+                "action must be delete, compact, or expire with a ttl_ms from 1 to"
+                    + " \(lifetimes.upperBound)")
         }
         return .expire(.milliseconds(milliseconds))
     }

@@ -12,8 +12,8 @@ extension HTTPRoute {
             handler: { _ in HTTPJobHandler(action: .list) }),
         HTTPRoute(
             method: "POST", path: "/v1/jobs", name: "createJob",
-            summary: "Start a job that deletes or expires the documents that match a pattern",
-            permission: .operation(Operation(.jobs)), body: .buffered(limit: 64 << 10),
+            summary: "Start a job that deletes or expires matching documents, or a compaction",
+            permission: .operation(Operation(.jobs)), body: .buffered(limit: 1 << 20),
             requestBody: ["application/json": newJob],
             responses: [
                 .json(201, "The new job.", job, headers: ["location": "The path of the job."]),
@@ -48,6 +48,7 @@ extension HTTPRoute {
         (options["id"], options["pattern"]) = (jobID, OpenAPISchema.string)
         let ttl = OpenAPISchema.integer(in: HTTPJobHandler.lifetimes)
         return .anyOf(
+            .object(["action": .enumeration(["compact"])], optional: ["id": jobID]).closed,
             .object(["action": .enumeration(["delete"])], optional: options).closed,
             .object(["action": .enumeration(["expire"]), "ttl_ms": ttl], optional: options).closed)
     }

@@ -113,7 +113,7 @@ final class LiteralList: Sendable {
         return nil
     }
 
-    /// Of several literals at one offset the first in the pattern wins, as in any alternation.
+    /// Returns the end of the literal at `start` that comes first in the pattern, if any.
     private func endOfMatch(
         in bytes: UnsafeRawBufferPointer, at start: Int, _ poller: inout CancellationPoller
     ) -> Int? {

@@ -108,7 +108,8 @@ struct GrepCommandOptions {
                 guard let text = String(validating: line, as: UTF8.self) else {
                     throw CommandError("\(path): line \(index + 1) is not valid UTF-8")
                 }
-                if text.isEmpty, changesKeys {
+                // A line of spaces looks empty, and matches nearly as much.
+                if changesKeys, text.allSatisfy(\.isWhitespace) {
                     throw CommandError(
                         "\(path): line \(index + 1) is an empty pattern; nothing was changed")
                 }

@@ -47,13 +47,22 @@ struct HTTPJobTests {
         #expect(call("GET /v1/jobs/j/cancel").status == 405)
     }
 
+    @Test("only an administrator starts a compaction")
+    func compaction() throws {
+        let admin = try node.token(Role.admin.rules())
+        let statuses = [token, admin, admin].map {
+            call("POST /v1/jobs", #"{"action":"compact","id":"c"}"#, token: $0).status
+        }
+        #expect(statuses == [403, 201, 200])
+    }
+
     @Test(
         "an invalid job gets 400",
         arguments: [
             #"{"pattern":"a"}"#, #"{"action":"delete"}"#, #"{"action":"expire","pattern":"a"}"#,
             #"{"action":"delete","pattern":"a","ttl_ms":5}"#,
             #"{"action":"delete","pattern":"a","limit":5}"#, #"{"action":"delete","pattern":"("}"#,
-            #"{"action":"delete","pattern":"a","id":"a/b"}"#,
+            #"{"action":"delete","pattern":"a","id":"a/b"}"#, #"{"action":"compact","prefix":"a"}"#,
         ])
     func invalid(body: String) { #expect(call("POST /v1/jobs", body).status == 400) }
 
