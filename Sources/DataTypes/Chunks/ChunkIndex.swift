@@ -125,7 +125,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
             return
         }
         let origin = chunks[index].new?.origin ?? name(index)
-        chunks[index] = Self.chunk(text, from: lowerBound(index), origin: origin)
+        let bound = lowerBound(index).adjusted(toChunk: text)
+        chunks[index] = Self.chunk(text, from: bound, origin: origin)
     }
 
     /// Records a call of `set` for `commit` to make. A command can therefore be abandoned when it

@@ -12,6 +12,8 @@ protocol ChunkSortKey: Comparable, Hashable, Sendable {
     var encoded: [UInt8] { get }
     /// Returns a position with a short encoding that is above `previous` and not above this one.
     func shortened(above previous: Self) -> Self
+    /// Returns the lower bound that replaces this one when its chunk gets the given lines.
+    func adjusted(toChunk text: [UInt8]) -> Self
     /// Returns whether this position is below an encoded one.
     func isBelow(encoded: ArraySlice<UInt8>) -> Bool
     /// Whether the lines of a chunk always have distinct positions in ascending order.
@@ -24,6 +26,8 @@ extension ChunkSortKey {
     init(line: Range<Int>, in text: [UInt8]) { self.init(CollectionTextCodec.element(text[line])) }
 
     func shortened(above previous: Self) -> Self { self }
+
+    func adjusted(toChunk text: [UInt8]) -> Self { self }
 
     func isBelow(encoded: ArraySlice<UInt8>) -> Bool { self < Self(encoded: encoded) }
 }
@@ -83,6 +87,16 @@ extension ScoredMember: ChunkSortKey {
     func isBelow(encoded: ArraySlice<UInt8>) -> Bool {
         let other = Self.score(ofLine: encoded)
         return score == other ? self < Self(encoded: encoded) : score < other
+    }
+
+    /// Keeps the bound a prefix of the chunk's first member, so that the root record retains
+    /// nothing of a removed one.
+    func adjusted(toChunk text: [UInt8]) -> ScoredMember {
+        guard !member.isEmpty else { return self }
+        let first = ScoredMember(line: 0..<CollectionTextCodec.end(ofFirst: 1, in: text), in: text)
+        if first.member.starts(with: member) { return self }
+        return self < first
+            ? first.shortened(above: self) : ScoredMember(member: [], score: first.score)
     }
 
     /// Keeps only as much of the member as tells it from `previous`, so that large members do not

@@ -33,16 +33,19 @@ extension StoredValue {
     /// Returns the earliest expiry after `time` of a field of an unchunked hash, or of one chunk of
     /// a hash; nil if there is none.
     package func firstFieldExpiry(after time: WallTime) -> WallTime? {
+        expiringFields.map { $0.expiry }.filter { $0 > time }.min()
+    }
+
+    /// The fields with an expiry in an unchunked hash, or in one chunk of a hash.
+    var expiringFields: [(name: [UInt8], expiry: WallTime)] {
         let text = bytes
-        var first: WallTime?
+        var fields: [(name: [UInt8], expiry: WallTime)] = []
         for line in CollectionTextCodec.lineRanges(in: text)
         where text[line].count(where: { $0 == CollectionTextCodec.tab }) > 1 {
-            guard let expiry = CollectionTextCodec.element(text[line]).expiry, expiry > time else {
-                continue
-            }
-            first = min(first ?? expiry, expiry)
+            let field = CollectionTextCodec.element(text[line])
+            if let expiry = field.expiry { fields.append((field.name, expiry)) }
         }
-        return first
+        return fields
     }
 
     /// Returns an unchunked value without the hash fields that have expired at `time`, or nil if

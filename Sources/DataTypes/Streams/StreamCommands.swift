@@ -14,7 +14,10 @@ extension AtomicCommand {
             try stream.prepare(ids)
             var count = 0
             for idArgument in ids where try stream.delete(idArgument) { count += 1 }
-            if count > 0 { stream.store(in: &value) }
+            // See `removalOfTrimmedEntries`. `prepare` has loaded the first chunk for this ID.
+            let dropsTrimmed = ids == [.lowest] && stream.trimmedInFirstChunk > 0
+            if dropsTrimmed { stream.dropTrimmedEntries() }
+            if count > 0 || dropsTrimmed { stream.store(in: &value) }
             return .count(count)
         },
         .writes(

@@ -221,11 +221,11 @@ extension StreamValue {
 
     // MARK: Chunking
 
-    /// Removes the trimmed entries from the first chunk if that chunk is being rewritten anyway.
-    private mutating func dropTrimmedEntries() {
-        guard trimmedInFirstChunk > 0, chunkIndex.isNew(0) else { return }
-        var loadedChunks = LoadedChunks()
+    /// Removes the trimmed entries from the first chunk, if that is loaded or unstored.
+    mutating func dropTrimmedEntries() {
+        var loadedChunks = LoadedChunks(loadedChunks.known)
         let text = text(of: 0, &loadedChunks)
+        guard loadedChunks.missing.isEmpty else { return }
         chunkIndex.set(0, to: text)
         trimmedInFirstChunk = 0
     }
@@ -238,7 +238,9 @@ extension StreamValue {
         _ value: StoredValue, of key: Key, under version: Version, size: Int
     ) -> ChunkedList.ChunkedWrite? {
         guard var stream = try? StreamValue(value) else { return nil }
-        stream.dropTrimmedEntries()
+        if stream.trimmedInFirstChunk > 0, stream.chunkIndex.isNew(0) {
+            stream.dropTrimmedEntries()
+        }
         let isUnchunked = stream.chunkIndex.chunks.isEmpty
         let bytes = stream.chunkIndex.bytes + stream.lines.count
         // Each XADD rewrites the chunk index and the entries not yet moved to a chunk. Larger

@@ -7,13 +7,16 @@ import GrepvineStorage
 /// has the old files deleted. A stage that stalls is abandoned and reported, so the work ends.
 package struct NodeCompaction {
     private enum Stage: Equatable {
-        case repairing, collecting, sealing, rewriting
+        case repairing, sweeping, collecting, sealing, rewriting
         /// Waiting for the checkpoint with this sequence number.
         case checkpointing(UInt64)
         case finished
     }
 
-    private let start: MonotonicAndWallTime
+    /// The time before which dead values are removed. It moves to the end of the sweep, whose
+    /// commands leave further ones.
+    private var start: MonotonicAndWallTime
+    private var sweep: DeadElementSweep
     private var stage = Stage.repairing
     /// The least work that the stage has had left, and since when.
     private var lowest: (remaining: Int, since: Instant)
@@ -30,7 +33,10 @@ package struct NodeCompaction {
     private static let stallTimeout = Duration.seconds(60)
     private static let collectionsPerStep = 50
 
-    package init(now: MonotonicAndWallTime) { (start, lowest) = (now, (.max, now.instant)) }
+    package init(now: MonotonicAndWallTime) {
+        (start, lowest) = (now, (.max, now.instant))
+        sweep = DeadElementSweep(expiredAt: now.wall)
+    }
 
     package var isFinished: Bool { stage == .finished }
     package var percentDone: Int { (totalBytes - remainingBytes) * 99 / max(1, totalBytes) }
@@ -53,6 +59,14 @@ package struct NodeCompaction {
                 since: start.instant, context, replica)
             guard hasEnded(remaining: pending, now) else { return }
             note(pending + unreachable, "unrepaired", "partitions not compared with all owners")
+            stage = .sweeping
+        case .sweeping:
+            sweep.step(&context, replica)
+            // The total is unknown, so the remaining work is counted down from an upper bound.
+            let remaining = sweep.isFinished ? 0 : Int.max - sweep.progress
+            guard hasEnded(remaining: remaining, now) else { return }
+            note(sweep.pendingCount, "elements", "collections with expired or trimmed elements")
+            start = context.now
             commits = replica.store.commitRecords
             collections = replica.store.collectionsWithChunks.sorted()[...]
             stage = .collecting

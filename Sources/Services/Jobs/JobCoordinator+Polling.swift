@@ -85,11 +85,10 @@ extension JobCoordinator {
         }
         unfinished = running.map(\.id)
         waitingParts = running.reduce(0) { $0 + $1.waitingParts(at: context.now.wall) }
-        // The query of a finished job is deleted first, so that a compaction removes it too.
-        if !listed.compactMap(\.job).contains(where: {
-            $0.isFinished && $0.specification.isRedacted
-        }) {
-            for job in running { reviewCompaction(job, &context) }
+        // A compaction removes what earlier jobs delete, including their queries, so it waits.
+        let grepJobs = listed.compactMap(\.job).filter { $0.specification.isRedacted }
+        for job in running where grepJobs.allSatisfy({ $0.createdAt > job.createdAt }) {
+            reviewCompaction(job, &context)
         }
         // Choosing the job that has advanced least keeps a long job from starving the others.
         let claimable = running.filter { canClaimPart(of: $0, context) }

@@ -46,6 +46,11 @@ struct JobWorkerTests {
         return try #require(report(.show("j")).jobs.first)
     }
 
+    /// Counts the occurrences of `ada@` in the live and dead records.
+    private func copies() -> Int {
+        node.test.node.store.snapshot().reduce(0) { $0 + $1.bytes.ranges(of: "ada@".utf8).count }
+    }
+
     private func set(_ key: Key, _ text: String) throws {
         _ = try node.admin.call(.set(key, value: Array(text.utf8), .text, .never, nil))
     }
@@ -114,11 +119,6 @@ struct JobWorkerTests {
 
     @Test("a job stores its pattern once, and a compaction removes it", arguments: [false, true])
     func erasure(isCancelled: Bool) throws {
-        func copies() -> Int {
-            node.test.node.store.snapshot().reduce(0) {
-                $0 + $1.bytes.ranges(of: "ada@".utf8).count
-            }
-        }
         _ = try report(.create(.grep(GrepJob(GrepQuery("ada@"), .delete)), id: "j"))
         #expect(try report(.show("j")).jobs.first?.subject == "ada@")
         if isCancelled { _ = try report(.cancel("j")) }
@@ -129,6 +129,34 @@ struct JobWorkerTests {
         _ = try finish()
         let job = try #require(report(.show("c")).jobs.first)
         #expect(job.state == .completed && job.errors.isEmpty && copies() == 0)
+    }
+
+    @Test("a compaction waits for an earlier deletion")
+    func compactionAfterDeletion() throws {
+        _ = try report(.create(.grep(GrepJob(GrepQuery("ada@"), .delete)), id: "j"))
+        _ = try report(.create(.compact([]), id: "c"))
+        try run { node.test.node.jobs.compaction != nil }
+        #expect(try report(.show("j")).jobs.first?.state == .completed)
+    }
+
+    @Test("a compaction leaves no removed element in a live collection", arguments: [3, 100])
+    func deadElements(count: Int) throws {
+        let redis = TestRedisClient(node.test)
+        #expect(redis.complete(["AUTH", try node.token(Role.admin.rules())]) == "+OK\r\n")
+        let names = ["ada@"] + (0..<count).map { "bob\($0)" + String(repeating: "x", count: 999) }
+        _ = redis.complete(["HSET", "hash"] + names.flatMap { [$0, "1"] })
+        _ = redis.complete(["ZADD", "set"] + names.flatMap { ["0", $0] })
+        for name in names { _ = redis.complete(["XADD", "stream", "*", "name", name]) }
+        #expect(
+            redis.complete(["HPEXPIRE", "hash", "50", "FIELDS", "1", "ada@"]) == "*1\r\n:1\r\n")
+        #expect(redis.complete(["ZREM", "set", "ada@"]) == ":1\r\n")
+        #expect(redis.complete(["XTRIM", "stream", "MAXLEN", "\(count)"]) == ":1\r\n")
+        node.test.advance(.milliseconds(100))
+        _ = try report(.create(.compact([]), id: "j"))
+        #expect(try finish().errors.isEmpty && copies() == 0)
+        for command in [["HLEN", "hash"], ["ZLEXCOUNT", "set", "[b", "+"], ["XLEN", "stream"]] {
+            #expect(redis.complete(command) == ":\(count)\r\n")
+        }
     }
 
     @Test("an expiry job gives the matching documents a time to live")

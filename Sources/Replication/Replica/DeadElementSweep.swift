@@ -1,0 +1,120 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// A pass over the store that removes expired hash fields and trimmed stream entries.
+///
+/// Replicas must hold the same bytes under one version, so the sweep issues atomic commands. It
+/// ignores their replies, and repeats them until the local replica shows their effect.
+struct DeadElementSweep {
+    private struct Candidate {
+        let key: Key
+        var nextCheck = Instant.start
+        /// The chunks of a hash that have no expired field. A chunk never changes.
+        var cleanChunks: Set<[UInt8]> = []
+        /// The largest size that `cleanChunks` has had. Writes replace chunks, and so reduce it.
+        var maxCleanChunks = 0
+        /// The chunk of a stream that had trimmed entries at the first check.
+        var trimmedChunk: [UInt8]?
+    }
+
+    private let cutoff: WallTime
+    private var cursor: UInt64? = 0
+    private var candidates: ArraySlice<Candidate> = []
+    /// The work left in the current step, in bytes to parse.
+    private var budget = 0
+    /// A number that grows whenever the sweep advances.
+    private(set) var progress = 0
+
+    private static let recordsPerStep = 8192
+    private static let bytesPerStep = 1 << 20
+    /// The shares of the budget that a command and a read from disk take.
+    private static let cost = (command: 16 << 10, diskRead: 4 << 10)
+    private static let retryInterval = Duration.milliseconds(300)
+
+    init(expiredAt cutoff: WallTime) { self.cutoff = cutoff }
+
+    var isFinished: Bool { cursor == nil && candidates.isEmpty }
+    /// The number of collections that the scan has found, and that may have dead elements.
+    var pendingCount: Int { candidates.count }
+
+    mutating func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        if let start = cursor, candidates.count < Self.recordsPerStep {
+            let types: [ContentType] = [.hash, .chunkedHash, .chunkedStream]
+            cursor = replica.store.scan(from: start, limit: Self.recordsPerStep) { record in
+                if !record.isTombstone, types.contains(record.contentType) {
+                    candidates.append(Candidate(key: Key(Array(record.key))))
+                }
+                return true
+            }
+            progress += 1
+        }
+        budget = Self.bytesPerStep
+        let now = context.now.instant
+        for _ in 0..<candidates.count where budget > 0 {
+            var candidate = candidates.removeFirst()
+            if candidate.nextCheck <= now {
+                if clean(&candidate, &context, replica) {
+                    progress += 1
+                    continue
+                }
+                candidate.nextCheck = now + Self.retryInterval
+            }
+            candidates.append(candidate)
+        }
+    }
+
+    /// Starts to remove the dead elements of a collection. Returns true if it has none.
+    private mutating func clean(
+        _ candidate: inout Candidate, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        let key = candidate.key
+        guard replica.store.find(key)?.isLive(at: cutoff) == true else { return true }
+        guard let root = read(key, replica) else { return false }
+        switch root.contentType {
+        case .hash:
+            guard let command = root.removalOfFields(expiredAt: cutoff) else { return true }
+            execute(command, on: key, &context)
+            return false
+        case .chunkedStream:
+            // Another chunk was trimmed later, and a capped stream nearly always has one.
+            guard let name = root.trimmedChunk, name == candidate.trimmedChunk ?? name else {
+                return true
+            }
+            candidate.trimmedChunk = name
+            execute(.removalOfTrimmedEntries, on: key, &context)
+            return false
+        case .chunkedHash:
+            let names = ChunkedList.names(in: root.bytes)
+            candidate.cleanChunks.formIntersection(names)
+            for name in names where budget > 0 && !candidate.cleanChunks.contains(name) {
+                guard let chunk = read(InternalKey.chunk(name, of: key), replica) else { continue }
+                if let command = chunk.removalOfFields(expiredAt: cutoff) {
+                    execute(command, on: key, &context)
+                } else {
+                    candidate.cleanChunks.insert(name)
+                }
+            }
+            if candidate.cleanChunks.count > candidate.maxCleanChunks {
+                (candidate.maxCleanChunks, progress) = (candidate.cleanChunks.count, progress + 1)
+            }
+            return candidate.cleanChunks.isSuperset(of: names)
+        default: return true
+        }
+    }
+
+    /// Reads a value without delaying its eviction; nil if it is missing or corrupt.
+    private mutating func read(_ key: Key, _ replica: borrowing LocalReplica) -> StoredValue? {
+        guard let stored = replica.store.find(key) else { return nil }
+        budget -= stored.originalSize + (stored.isStub ? Self.cost.diskRead : 0)
+        return replica.store.original(of: stored).map { StoredValue($0.record) }
+    }
+
+    private mutating func execute(
+        _ command: AtomicCommand, on key: Key, _ context: inout NodeContext
+    ) {
+        budget -= Self.cost.command
+        if context.isSoleOwner || context.time.isKnown { context.execute(command, on: key) }
+    }
+}
