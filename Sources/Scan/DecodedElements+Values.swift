@@ -30,12 +30,14 @@ extension RecordView {
     }
 
     /// Returns the decoded text of an encoded string, or all forms of a collection's elements.
-    /// `hasDocument` says whether the record is one document, and the index sees its text.
+    /// `hasDocument` says whether the record is an object or array, and the index sees its text.
     func textToIndex() -> (text: [UInt8], isComplete: Bool, hasDocument: Bool) {
         guard holdsElements else {
             let decoded = DecodedValue(value)
             var text = decoded.textToIndex
-            let hasDocument = decoded.appendEmbeddedDocuments(to: &text)
+            let hasDocument =
+                decoded.content?.withUnsafeBytes(JSONFilter.resemblesJSON) == true
+                && decoded.appendEmbeddedDocuments(to: &text)
             return (text, decoded.failures.isEmpty, hasDocument)
         }
         var (text, work) = ([UInt8](), 0)

@@ -6,12 +6,17 @@ extension LineMatcher {
     /// last batch has `isLast` set and may be empty; `emit` is never called if there is no hit.
     /// `emit` returns false to stop the search. `progress` periodically receives the offset up to
     /// which the document is no longer needed.
+    ///
+    /// - Returns: False if the patterns select the document, but the JSON path cannot test it.
+    @discardableResult
     package mutating func search(
         _ document: RawSpan, key: Key, version: Version, batchSize size: Int = 256 << 10,
         onProgress progress: (Int) -> Void = { _ in },
         onBatch emit: (_ batch: DocumentHit, _ isLast: Bool) -> Bool
-    ) {
-        guard unsafe document.withUnsafeBytes({ unsafe passesFilter($0) }) == true else { return }
+    ) -> Bool {
+        let passes = unsafe document.withUnsafeBytes { unsafe passesFilter($0) }
+        guard let passes else { return unsafe !document.withUnsafeBytes { unsafe hasHit($0) } }
+        guard passes else { return true }
         var pending = PendingHits(collector: LineCollector(query), key: key, version: version)
         let shouldFinish = unsafe document.withUnsafeBytes { bytes in
             var lookahead = NULLookahead()
@@ -36,6 +41,7 @@ extension LineMatcher {
             return true
         }
         if shouldFinish { pending.end(to: emit) }
+        return true
     }
 
     /// Finishes the search of a document that contains a NUL byte, applying the query's binary mode

@@ -93,7 +93,8 @@ package struct LineMatcher: Sendable {
     package mutating func testPath(on document: [UInt8]?, isFields: Bool = false) -> Bool? {
         if jsonFilter.isEmpty { return true }
         return unsafe document?.withUnsafeBytes {
-            unsafe jsonFilter.test($0, isFields: isFields) ?? verdict(onUnread: $0)
+            guard unsafe jsonFilter.applies(to: $0) else { return nil }
+            return unsafe jsonFilter.test($0, isFields: isFields) ?? verdict(onUnread: $0)
         }
     }
 
@@ -104,7 +105,8 @@ package struct LineMatcher: Sendable {
 
     @inline(__always)
     private mutating func evaluatePath(_ text: UnsafeRawBufferPointer) -> Bool? {
-        unsafe jsonFilter.evaluate(text) ?? verdict(onUnread: text)
+        guard unsafe jsonFilter.applies(to: text) else { return nil }
+        return unsafe jsonFilter.evaluate(text) ?? verdict(onUnread: text)
     }
 
     /// Returns nil for a text that the path has failed to read, but false if the index or the

@@ -62,12 +62,26 @@ struct GrepDecodingTests {
         var entry = Entry(
             value: Array("a\t\(Self.zlib)\nb\tplain\n".utf8), contentType: .hash, version: .zero,
             expiry: nil, mayBeStale: false)
-        var object = entry
-        _ = object.decodeDocument(at: SystemClock.wall())
-        #expect(object.value.starts(with: #"{"a":"first\nneedle, needle\n","b":"plain"}"#.utf8))
         let encodings = entry.removeEncodings(at: SystemClock.wall())
         #expect(encodings == [.base64, .zlib])
-        #expect(entry.value == Array("a\tfirst\\nneedle, needle\\n\nb\tplain\n".utf8))
+        #expect(
+            entry.value == Array("{\"a\":\"first\\nneedle, needle\\n\",\n \"b\":\"plain\"}\n".utf8))
+    }
+
+    @Test(
+        "a read shows the document within a string, and remains JSON",
+        arguments: [
+            (.json, "%", "%"), (.list, "%\n", "%\n"), (.sortedSet, "%\t1\n", "%\t1\n"),
+            (.hash, "f\t%\n", "{\"f\":%}\n"),
+        ] as [(ContentType, String, String)])
+    func embedded(_ type: ContentType, stored: String, shown: String) {
+        let message = #"{"body":"W1s0NzExXSx7Im9rIjp0cnVlfV0=","id":"[1]"}"#
+        var entry = Entry(
+            value: Array(stored.replacing("%", with: message).utf8), contentType: type,
+            version: .zero, expiry: nil, mayBeStale: false)
+        let encodings = entry.removeEncodings(at: SystemClock.wall())
+        let expected = shown.replacing("%", with: #"{"body":[[4711],{"ok":true}],"id":"[1]"}"#)
+        #expect(encodings == .base64 && entry.value == Array(expected.utf8))
     }
 
     @Test("a binary line is printed as the text around its match, except with -a")

@@ -19,8 +19,8 @@ final class ChangeMatchFixture {
 
     static let time = TestNode.start + .seconds(5)
 
-    init(compresses: Bool = false) {
-        stored = SearchFixture(segmentSize: 1 << 20, compresses: compresses)
+    init(compresses: Bool = false, segmentSize: Int = 1 << 20) {
+        stored = SearchFixture(segmentSize: segmentSize, compresses: compresses)
     }
 
     /// Runs commands on a node with small chunks, and copies the records that `includes` accepts.

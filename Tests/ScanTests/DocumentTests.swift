@@ -2,6 +2,7 @@ import Foundation
 import GrepvineDistCore
 import GrepvineScan
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -44,6 +45,7 @@ struct DocumentTests {
             let padding = (0..<60).map { "padding \($0)" }
             return [
                 ["HSET"] + fields, ["HSET"] + fields + padding, ["XADD", "1-0"] + fields,
+                ["HSET", "id", "i:\(id);", "plan", #"s:\#(plan.utf8.count):"\#(plan)";"#],
                 ["RPUSH", json], ["SADD", php],
                 ["ZADD", "1", ValueEncoding.base64OfZlib.string(php)],
             ]
@@ -54,9 +56,11 @@ struct DocumentTests {
 
     private static let plans = ["pro", "free", "Zürich"]
     private static let accounts = (1...6).map { Account(id: UInt8(2 * $0), plan: plans[$0 % 3]) }
-    private static let otherValues = ["plain text", #"{"id":4,"#, "{'id': 4}", "[INFO] [x]"]
+    private static let otherValues = [
+        "plain text", #"{"id":4,"#, "{'id': 4}", "[INFO] [x]", "17", #""pro""#, #"s:3:"pro";"#,
+    ]
 
-    /// Stores each form of each account under `ID:FORM`, and values without a document under `x`.
+    /// Stores each form of each account under `ID:FORM`, and values without members under `x`.
     private static func fixture() -> (SearchFixture, keys: [UInt8: [Key]]) {
         let fixture = SearchFixture()
         let client = TestRedisClient(TestNode { $0.limits.chunkSize = 256 })
@@ -162,6 +166,33 @@ struct DocumentTests {
         count.prepareForCounting()
         let sizes = try Self.hits(count, fixture).suffix(3).map(\.matchingLines)
         #expect(sizes == Self.plans.map { _ in 2 * keys[2]!.count })
+    }
+
+    @Test(
+        "a scalar is tested by a condition on the root, and a string by one on its document",
+        arguments: [
+            ["17", "$ > 5"], ["17", "$ == 17 || $.a"], [#"s:3:"pro";"#, "$ == 'pro'"],
+            [#""pro""#, "length($) == 3"], [#""{\"a\":1}""#, "$.a == 1"], [" {}", "!$.a"],
+        ])
+    func scalars(_ row: [String]) throws {
+        let fixture = Self.fixture(of: Array(row[0].utf8))
+        #expect(try Self.keys(where: row[1], fixture).selected == ["k"])
+        let other = try Self.keys(where: "$ == 'other'", fixture)
+        #expect(other.selected.isEmpty && other.untested == 0)
+    }
+
+    @Test("a follower finds a member behind strings that exhaust the decoding limit", .long)
+    func followedBeyondLimit() {
+        // Each of these strings counts as 129 bytes of the 32 MiB.
+        let filler = String(repeating: #""[","#, count: 265_000)
+        // A pickle, whose bytes have neither of the strings that the path requires.
+        let body = "gASVLQAAAAAAAABdlChdlE1nEmF9lCiMAm9rlIiMBXF1ZXVllIwNbm90aWZpY2F0aW9uc5R1ZS4="
+        let fixture = ChangeMatchFixture(segmentSize: 4 << 20)
+        fixture.stored.set("k", Array(#"[\#(filler)"\#(body)"]"#.utf8))
+        var query = GrepQuery("")
+        (query.filter.jsonPath, query.output) = ("$[-1][1].ok == true", .keys)
+        fixture.follow([query])
+        #expect(fixture.run(fixture.task(["k"], for: 0..<1)).first?.hits.count == 1)
     }
 
     @Test("a path reads the values of the real serializers, plain and compressed")

@@ -77,6 +77,17 @@ struct HitBatchTests {
         #expect((500_000..<600_000).contains(passed))
     }
 
+    @Test("a text is reported as untested only if it has a hit", arguments: ["foo", "bar"])
+    func untested(_ text: String) throws {
+        var query = GrepQuery("foo")
+        query.filter.jsonPath = "$.a != 1"
+        var matcher = try LineMatcher(query)
+        let document = Array(text.utf8)
+        let isTested = matcher.search(document.span.bytes, key: "k", version: .zero) { _, _ in true
+        }
+        #expect(isTested == (text == "bar"))
+    }
+
     @Test("the JSON path is evaluated before the first batch")
     func filtered() throws {
         var query = GrepQuery("foo")

@@ -88,6 +88,20 @@ struct JSONQueryTests {
         #expect(try test("$.a == 9", document) == false)
     }
 
+    @Test("a field that holds a serialized scalar stands for that scalar")
+    func serializedFields() throws {
+        let document = #"{"n":"i:7;","s":"s:1:\"7\";","j":"s:3:\"[1]\";"}"#
+        let condition = "$.n == 7 && $.s == '7' && $.s != 7 && $.j[0] == 1 && $[?@ > 6]"
+        #expect(try test(condition, document, isFields: true) == true)
+    }
+
+    @Test("a path does not enter base64 that is too short for the index to have seen it")
+    func unprobed() throws {
+        let inner = #"{"b":"eyJpZCI6NDcxMTAwMH0="}"#
+        #expect(try test("$.b.id", inner, isFields: true) == true)
+        #expect(try test("$.f.b.id", #"{"f":\#(jsonString(inner))}"#, isFields: true) == nil)
+    }
+
     @Test("neither a condition nor its negation holds for a document that cannot be tested")
     func untested() throws {
         let nested = String(repeating: "[", count: 200) + String(repeating: "]", count: 200)

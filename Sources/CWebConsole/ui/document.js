@@ -12,9 +12,34 @@ const maxJSONBytes = 256 << 10;
 /** The lines that a page shows before the line that the address names. */
 const leadingLines = 100;
 const maxMarkingTime = 5000;
+const maxRelocatedMatches = 1000;
 
 const fact = (name, ...content) => h("div", h("dt", name), h("dd", content));
 const equal = (a, b) => a.length === b.length && a.every((byte, index) => byte === b[index]);
+
+/** Returns the places of a hit's first matches in another spelling of its line. */
+function relocated(hit, bytes) {
+  const decoder = new TextDecoder("latin1");
+  const [source, text] = [decoder.decode(hit.bytes), decoder.decode(bytes)];
+  let next = 0;
+  return hit.matches.slice(0, maxRelocatedMatches).flatMap(([from, to]) => {
+    const start = text.indexOf(source.slice(from, to), next);
+    return start < 0 ? [] : [[start, next = start + to - from]];
+  });
+}
+
+/** Returns the excerpt of some lines without their line feeds. */
+function joined(lines) {
+  const text = new Uint8Array(lines.reduce((sum, { bytes }) => sum + bytes.length, 0));
+  let end = 0;
+  const ranges = lines.flatMap(({ bytes, matches = [] }) => {
+    const start = end;
+    text.set(bytes, start);
+    end += bytes.length;
+    return matches.map(([from, to]) => [start + from, start + to]);
+  });
+  return new Excerpt(text, ranges, maxJSONBytes);
+}
 
 function hexRow(bytes, offset) {
   const hex = (n, width) => n.toString(16).padStart(width, "0");
@@ -170,9 +195,9 @@ class DocumentView {
     }
     const { lines, total, hasMore } = page;
     const last = first + lines.length - 1;
-    const warning = await this.markMatches(lines, first, last);
-    const json = total === 1 && lines[0]
-      && formatted(new Excerpt(lines[0].bytes, lines[0].matches ?? [], maxJSONBytes));
+    const isObject = decodes && collection === "hash";
+    const warning = await this.markMatches(lines, first, last, isObject);
+    const json = (total === 1 || isObject) && lines.length === total && formatted(joined(lines));
     if (json) return this.showPage("Formatted JSON", h("code.json", json), null, null, warning);
     const rows = lines.map(({ number: line, bytes, matches = [], isPartial }) =>
       h(`.line.${line === target.line ? "target" : ""}`, h("span.number", line),
@@ -187,7 +212,7 @@ class DocumentView {
   }
 
   /** Adds the matches of the query to the lines. Returns a notice if the search fails. */
-  async markMatches(lines, first, last) {
+  async markMatches(lines, first, last, isObject) {
     if (!this.query.q || !lines.length || !["", "raw"].includes(this.query.target)) return null;
     // The grep also returns all matches before this page, and those can be millions.
     const deadline = AbortSignal.timeout(maxMarkingTime);
@@ -195,10 +220,15 @@ class DocumentView {
       const limited = AbortSignal.any([this.signal, deadline]);
       for await (const match of value.readMatches(this.key, this.query, first, last, limited)) {
         const line = lines.find(({ number }) => number === match.number);
-        // The value may have changed between the two requests. A hit may lack JSON escapes.
-        const isUnescaped = match.encodings?.includes("json-escapes");
-        if (line && (line.isPartial || isUnescaped || equal(line.bytes, match.bytes))) {
+        if (!line) continue;
+        // The value may have changed between the two requests. A hit may lack JSON escapes, or
+        // have the base64 that the line shows as a document.
+        const has = (encoding) => match.encodings?.includes(encoding);
+        const isUnescaped = has("json-escapes") && !has("base64") && !isObject;
+        if (line.isPartial || isUnescaped || equal(line.bytes, match.bytes)) {
           Object.assign(line, match, { isPartial: false });
+        } else {
+          line.matches = relocated(match, line.bytes);
         }
       }
       return null;

@@ -142,7 +142,7 @@ struct FollowedQuerySet {
         } else if isEncoded {
             let decoded = DecodedValue(value)
             var text = decoded.textToIndex
-            if !decoded.appendEmbeddedDocuments(to: &text), decoded.document != nil {
+            if !decoded.appendEmbeddedDocuments(to: &text) {
                 matching.formUnion(patterns.decoding)
             }
             decodingBudget -= max(decoded.size, text.count)

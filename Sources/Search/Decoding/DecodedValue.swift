@@ -89,14 +89,55 @@ package struct DecodedValue {
         return lines
     }
 
-    /// Appends the documents that a path can reach within encoded strings. Returns false if the
-    /// value has no document, or more of these than the limit allows.
+    /// Appends the documents that a path can reach within encoded strings. Returns false if there
+    /// are more than the limit allows.
     package func appendEmbeddedDocuments(to lines: inout [UInt8]) -> Bool {
         unsafe content?.withUnsafeBytes {
-            unsafe JSONFilter.resemblesJSON($0)
-                && (ValueForms(of: $0) != .encoded
-                    || EmbeddedDocuments.appendAll(in: $0, to: &lines))
-        } ?? false
+            unsafe ValueForms(of: $0) != .encoded || EmbeddedDocuments.appendAll(in: $0, to: &lines)
+        } ?? true
+    }
+
+    /// Returns `text` for a reader: a JSON string that encodes an object or array, such as the body
+    /// of a Celery message, is replaced by it. Line numbers stay the same, and `size` grows.
+    package mutating func expandStrings() -> DecodedText {
+        var (result, copied) = (DecodedText(bytes: [], encodings: encodings), 0)
+        let text = text
+        unsafe text.withUnsafeBytes { bytes in
+            guard unsafe ValueForms(of: bytes) == .encoded else { return }
+            func expand(_ string: JSONNode) {
+                guard let inner = container(encodedIn: string.text),
+                    let range = unsafe string.range(in: bytes)
+                else { return }
+                result.bytes += text[copied..<range.lowerBound]
+                result.bytes += inner.bytes.filter { $0 != 10 }
+                result.encodings.formUnion(inner.encodings)
+                copied = range.upperBound
+            }
+            if let root = unsafe JSONNode(bytes) { return root.forEachString(expand) }
+            // An element of a sorted set or stream has its JSON between tabs.
+            var start = 0
+            while start < bytes.count {
+                let end = unsafe bytes.first(of: 9, from: start, to: bytes.count)
+                unsafe JSONNode(bytes.part(start..<end))?.forEachString(expand)
+                start = end + 1
+            }
+        }
+        result.bytes += text[copied...]
+        return result
+    }
+
+    /// Returns the object or array that a string encodes, if that fits into the rest of the limit.
+    private mutating func container(encodedIn string: [UInt8]) -> DecodedText? {
+        let limit = decoder.limit - size
+        guard limit > 0, unsafe string.withUnsafeBytes(ValueForms.init(of:)) == .encoded else {
+            return nil
+        }
+        let inner = unsafe string.withUnsafeBytes { unsafe DecodedValue($0, limit: limit) }
+        producedBytes = size + inner.size
+        guard let document = inner.document, document != string,
+            unsafe document.withUnsafeBytes(JSONFilter.resemblesJSON)
+        else { return nil }
+        return DecodedText(bytes: document, encodings: inner.encodings)
     }
 
     /// Returns the content of the outermost streams, or nil if there are none.

@@ -48,19 +48,28 @@ import GrepvineDocuments
         return mayExist
     }
 
-    /// Returns the object or array that a string holds, or nil if it holds none.
+    /// Returns the scalar that a serializer has written into a field, or else the node itself.
+    func deserialized(_ node: JSONNode) -> JSONNode {
+        guard node.isString, isEncodedField(node), let value = document(in: node) else {
+            return node
+        }
+        return value.isContainer ? node : value
+    }
+
+    private func isEncodedField(_ string: JSONNode) -> Bool {
+        unsafe isFields && string.stringDepth == 0
+            && string.text.withUnsafeBytes(ValueForms.init(of:)) == .encoded
+    }
+
+    /// Returns the object or array that a string holds, or a field's serialized scalar, or nil.
     func document(in string: JSONNode) -> JSONNode? {
         guard scope != .none, Self.mayExist(in: string) else { return nil }
         if let result = known[string] { return result }
-        let content = string.text
+        let isField = isEncodedField(string)
         // A collection is probed as it is stored, without the escapes of its object.
-        if isFields, string.stringDepth == 0,
-            unsafe content.withUnsafeBytes(ValueForms.init(of:)) == .encoded
-        {
-            isKnownAsEncoded = true
-        }
+        if isField { isKnownAsEncoded = true }
         var document: JSONNode?
-        if let text = decode(content) {
+        if let text = decode(string.text, allowsScalar: isField) {
             let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: text.count, alignment: 1)
             unsafe copy.copyBytes(from: text)
             unsafe texts.append(copy)
@@ -72,7 +81,7 @@ import GrepvineDocuments
         return document
     }
 
-    private func decode(_ content: [UInt8]) -> [UInt8]? {
+    private func decode(_ content: [UInt8], allowsScalar: Bool) -> [UInt8]? {
         func isContainer(_ text: [UInt8]) -> Bool {
             unsafe text.withUnsafeBytes { unsafe JSONNode($0)?.isContainer == true }
         }
@@ -88,7 +97,9 @@ import GrepvineDocuments
             unsafe DecodedValue($0, limit: min(limit, DecodedValue.maxBytes))
         }
         size += value.size
-        guard let text = value.content, isContainer(text) else {
+        guard let text = value.content,
+            isContainer(text) || allowsScalar && !value.serializers.isEmpty
+        else {
             if !value.failures.isEmpty { isComplete = false }
             return nil
         }

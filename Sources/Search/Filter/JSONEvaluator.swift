@@ -80,6 +80,11 @@ final class JSONEvaluator {
             heldNodes -= nodes.count
             nodes = selected
         }
+        if isFields {
+            try charge(nodes.reduce(0) { $0 + $1.size })
+            nodes = nodes.map(embedded.deserialized)
+            guard embedded.isComplete else { throw Untestable() }
+        }
         if query.isRelative {
             heldNodes -= nodes.count
         } else {
@@ -94,7 +99,8 @@ final class JSONEvaluator {
         var node = node
         if node.isString, !segment.isDescendant {
             try charge(node.size)
-            node = embedded.document(in: node) ?? node
+            node = embedded.deserialized(node)
+            if node.isString { node = embedded.document(in: node) ?? node }
             guard embedded.isComplete else { throw Untestable() }
         }
         guard node.isContainer else { return }

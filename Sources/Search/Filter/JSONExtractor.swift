@@ -23,7 +23,7 @@ package struct JSONExtractor: Sendable {
         in document: UnsafeRawBufferPointer, isFields: Bool = false,
         _ body: (UnsafeRawBufferPointer) -> Void
     ) -> Bool? {
-        guard hasFastPath else { return unsafe evaluate(document, isFields, body) }
+        guard hasFastPath, !isFields else { return unsafe evaluate(document, isFields, body) }
         var last: JSONNode?
         var count = 0
         let outcome = unsafe matcher.walk(document) { _, value in

@@ -116,7 +116,23 @@ package struct JSONFilter: Sendable {
         if unsafe mayMatch(document, mayBeEncoded: mayBeEncoded) {
             return unsafe evaluate(document)
         }
-        return unsafe Self.resemblesJSON(document) ? false : nil
+        return unsafe Self.resemblesJSON(document) ? false : evaluate(document)
+    }
+
+    /// Returns false for a scalar if the condition asks only about members. By the RFC alone,
+    /// `$.status != "active"` would select every counter and every cached page.
+    @inline(__always)
+    func applies(to document: UnsafeRawBufferPointer) -> Bool {
+        unsafe document.first == UInt8(ascii: "{") || document.first == UInt8(ascii: "[")
+            || applies(toPossibleScalar: document)
+    }
+
+    @inline(never)
+    private func applies(toPossibleScalar text: UnsafeRawBufferPointer) -> Bool {
+        guard expression?.testsRoot == false else { return true }
+        guard let root = unsafe JSONNode(text) else { return false }
+        guard root.isString else { return root.isContainer }
+        return EmbeddedDocuments(in: root, scope: scope).document(in: root) != nil
     }
 
     /// Returns false if a document lacks a required string in every spelling.
@@ -132,15 +148,15 @@ package struct JSONFilter: Sendable {
             && ValueForms(of: document) == .encoded
     }
 
-    /// Returns whether a text is valid JSON, or begins and ends like an object or array.
+    /// Returns whether a text is an object or array, or begins and ends like one.
     @inline(__always)
     package static func resemblesJSON(_ text: UnsafeRawBufferPointer) -> Bool {
-        guard text.count > 2 else { return unsafe JSONNode(text) != nil }
+        guard text.count > 2 else { return unsafe JSONNode(text)?.isContainer == true }
         let last = unsafe text[text.count - (text[text.count - 1] == 10 ? 2 : 1)]
         switch unsafe (Unicode.Scalar(text[0]), Unicode.Scalar(text[1]), Unicode.Scalar(last)) {
         case ("{", "\"", "}"), ("{", "\n", "}"), ("{", " ", "}"): return true
         case ("[", "\"", "]"), ("[", "\n", "]"), ("[", "{", "]"), ("[", "[", "]"): return true
-        default: return unsafe JSONNode(text) != nil
+        default: return unsafe JSONNode(text)?.isContainer == true
         }
     }
 

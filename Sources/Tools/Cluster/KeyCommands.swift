@@ -23,7 +23,7 @@ extension Command {
         }
         guard var entry else { return invocation.reportNotFound() }
         let encodings: GrepEncodings =
-            invocation.values.toggle("decode") ? entry.decodeDocument(at: SystemClock.wall()) : []
+            invocation.values.toggle("decode") ? entry.removeEncodings(at: SystemClock.wall()) : []
         let output = invocation.console.output
         if invocation.values.toggle("json") {
             output.write(

@@ -64,6 +64,14 @@ struct EncodedValueTests {
         #expect(try http.tool("read", #""key":"xz""#).isComplete == false)
     }
 
+    @Test("a small or chunked hash is read as an object", arguments: [0, 5000])
+    func hash(count: Int) throws {
+        let others = (0..<count).flatMap { ["field \($0)", "the value of the field"] }
+        _ = redis.complete(["HSET", "h", "cart", #"a:1:{s:2:"id";i:7;}"#] + others)
+        #expect(http.get("/v1/keys/h?decode&path=$.cart.id").body == "7")
+        #expect(try http.tool("read", #""key":"h""#).text.contains(#"1:{""#))
+    }
+
     @Test("a small or chunked collection is read with grep's line numbers", arguments: [1, 5000])
     func collection(count: Int) throws {
         let others = (0..<count).map { "the element\nwith the number \($0)" }

@@ -219,6 +219,14 @@ def test_a_pickled_django_user_is_shown_as_a_tree(nodes, console):
     shows(page, ".facts", "pickle", "the serializer is named")
 
 
+def test_a_hash_is_shown_as_an_object(nodes, console):
+    call(nodes[0].resp, "HSET", "profile", "city", "Köln", "basket", 'a:1:{s:3:"sku";s:3:"oat";}')
+    page = console(nodes[0])
+    page.goto(f"{nodes[0].url}/ui/?key=profile&q=oat&quorum=true")
+    shows(page, "code.json", '"sku": "oat"', "a serialized field is part of the tree")
+    shows(page, "code.json mark", ["oat"], "the match is marked")
+
+
 def test_html_is_shown_as_text(nodes, console):
     store(nodes[0], {f"html/{HTML}": f"markup {HTML} \u202e\x1b\n"})
     page = console(nodes[0])

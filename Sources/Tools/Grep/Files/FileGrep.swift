@@ -114,9 +114,7 @@ struct FileGrep {
         if hasForms, !decodes { encodings.insert(.oversized) }
         if encodings.isUnreadable, request.query.output == .keysWithoutMatch { return }
         if encodings.isUnreadable, !request.query.filter.excluded.isEmpty { return }
-        if !decodes, request.query.output == .lines, text.count > Self.streamingThreshold,
-            request.query.filter.jsonPath == nil
-        {
+        if !decodes, request.query.output == .lines, text.count > Self.streamingThreshold {
             searchStreaming(entry, text, encodings)
         } else if var hit = search(entry, text, forms: decodes ? nil : .plain) {
             if hit.encodings.contains(.untested) { summary.untestedValues += 1 }
@@ -140,7 +138,7 @@ struct FileGrep {
         _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer, _ encodings: GrepEncodings
     ) {
         var matcher = entry.isExplicit ? explicitFileMatcher : discoveredFileMatcher
-        matcher.search(
+        let isTested = matcher.search(
             bytes.bytes, key: Key(entry.path), version: .zero,
             // Decompressed text is not mapped, so its pages could not be read again.
             onProgress: {
@@ -152,6 +150,7 @@ struct FileGrep {
                 print(hit, of: entry, isLast: isLast)
                 return !console.output.isClosed
             })
+        if !isTested { summary.untestedValues += 1 }
         if entry.isExplicit {
             explicitFileMatcher = matcher
         } else {
