@@ -129,6 +129,9 @@ struct CollectionSearch {
             hit.encodings.formUnion(encodings.intersection(.unreadable))
             let isSelected = selects(isMatch: found?.isMatch ?? (next > first), encodings)
             guard isSelected || query.output == .keysWithoutMatch else { continue }
+            if query.output == .keysWithoutMatch, entry.value?.exceedsTranscodingLimit == true {
+                hit.encodings.insert(.oversized)
+            }
             let passes = passes(entry, &matcher)
             if passes == nil, !encodings.isUnreadable { hit.encodings.insert(.untested) }
             guard passes == true else { continue }
@@ -176,6 +179,7 @@ struct CollectionSearch {
             for element in decoded.elements where forms == .encoded && query.decodesValues {
                 guard let value = decoded.decodedValue(of: element) else { continue }
                 failures.formUnion(value.failures)
+                if value.exceedsTranscodingLimit { failures.insert(.oversized) }
                 guard admits({ $0.text(of: value).isMatch }) else { return false }
             }
         }
@@ -239,6 +243,7 @@ struct CollectionSearch {
 
     /// Returns whether an element passes the filter on its own; nil if it cannot be tested.
     private func passes(_ entry: Entry, _ matcher: inout LineMatcher) -> Bool? {
+        if entry.value?.exceedsTranscodingLimit == true, query.testsAbsence { return nil }
         guard reader.type != .hash, query.filter.examinesContent else { return true }
         let isMet =
             entry.value.map { !matcher.pollStop() && matcher.meetsConditions(decoded: $0) }

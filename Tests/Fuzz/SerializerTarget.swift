@@ -7,7 +7,9 @@ enum SerializerTarget: FuzzTarget {
     static func run(_ input: FuzzInput) {
         let limit = input.has(1) ? 32 : 1 << 16
         let result = input[0].withUnsafeBytes { Serializer.transcode($0, limit: limit) }
-        guard case .document(let json, _) = result else { return }
+        guard case .document(let json, _, let binary) = result else { return }
+        let bounds = binary.flatMap { [$0.lowerBound, $0.upperBound] } + [json.count]
+        precondition(bounds == bounds.sorted(), "binary strings overlap or lie outside the JSON")
         precondition(json.count <= limit && !json.contains(10), "not one line within the limit")
         precondition(String(validating: json, as: UTF8.self) != nil, "invalid UTF-8")
         var tokenizer = JSONTokenizer(json, maxDepth: 256)

@@ -215,6 +215,42 @@ struct DocumentTests {
         }
     }
 
+    @Test("the entry of Rails 7.0, and base64 around a small object, are wrappers")
+    func wrappers() throws {
+        let forms = Account(id: 7, plan: "pro").strings
+        let entry: [UInt8] = [4, 8, 0x5b, 6] + forms[2].dropFirst(2)
+        let rails: [[UInt8]] = [[0] + entry, [1] + ValueEncoding.zlib.encode(entry)]
+        for value in rails + forms.prefix(3).map(ValueEncoding.base64.encode) {
+            #expect(try Self.keys(where: "$.id == 7", Self.fixture(of: value)).selected == ["k"])
+        }
+    }
+
+    @Test("a pattern does not match the base64 that stands for a binary string")
+    func binaryString() throws {
+        // The document is {"a":"mary","b":7}.
+        let fixture = Self.fixture(of: [0x82, 0xa1, 97, 0xc4, 3, 0x99, 0xaa, 0xf2, 0xa1, 98, 7])
+        #expect(try Self.keys(where: "$.a == 'mary'", fixture).selected == ["k"])
+        #expect(try Self.hits(GrepQuery(#""b":7"#), fixture).count == 1)
+        var query = GrepQuery("mary")
+        #expect(try Self.hits(query, fixture) == [])
+        query.options.inverted = true
+        #expect(try Self.hits(query, fixture).map(\.matchingLines) == [1])
+    }
+
+    @Test("a value that is too deep to transcode is searched as bytes, and is untested")
+    func tooDeep() throws {
+        let text =
+            String(repeating: "a:1:{i:0;", count: 130) + #"s:3:"ada";"#
+            + String(repeating: "}", count: 130)
+        let fixture = Self.fixture(of: Array(text.utf8))
+        var query = GrepQuery("ada")
+        #expect(try Self.hits(query, fixture).map(\.encodings) == [[]])
+        #expect(try Self.hits(GrepQuery("bob"), fixture) == [])
+        #expect(try Self.keys(where: "!$.a", fixture).untested == 1)
+        query.filter.excluded = [#"\["ada"#]
+        #expect(try Self.hits(query, fixture).map(\.encodings) == [.untested])
+    }
+
     @Test("the index finds a member of a document within a string")
     func embedded() throws {
         let account = Account(id: 7, plan: "pro")

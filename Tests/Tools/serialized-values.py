@@ -52,7 +52,7 @@ PICKLES = [
     ([2**64, -2**64, float("nan"), b"", b"text", b"\xff\x00", bytearray(b"a")],
      '[18446744073709551616,-18446744073709551616,"NaN","","text","/wA=","a"]'),
     ({1: SHARED, None: SHARED, (1, "a"): {2}}, r'{"1":["x"],"null":["x"],"[1,\"a\"]":[2]}'),
-    (Account(), '{"email":"ada@example.org","owner":null}'),
+    (Account(), '{"email":"ada@example.org","owner":"[Circular]"}'),
     ([Plan.PRO, Pair(1, 2), Tags([3]), collections.OrderedDict(a=1), collections.deque([4]),
       collections.defaultdict(list)], '["pro",[1,2],[3],{"a":1},[4],{}]'),
     ([decimal.Decimal("19.90"), uuid.UUID(int=2**127 + 10), dt.timedelta(1, 1.5)],
@@ -82,7 +82,7 @@ PHP = [
     (r'["a" => [null, true, -4711, PHP_INT_MIN, 1.5, -INF, "Zoë\";", "", "\xff\0"], 5 => []]',
      r'{"a":[null,true,-4711,-9223372036854775808,1.5,"-Infinity","Zoë\";","","/wA="],"5":[]}'),
     ("[[], [], &$n, &$n, $u, $u, new User, Suit::Hearts, Suit::Hearts, $loop]",
-     f'[[],[],5,5,{USER},{USER},{USER},"Hearts","Hearts",{{"next":null}}]'),
+     f'[[],[],5,5,{USER},{USER},{USER},"Hearts","Hearts",{{"next":"[Circular]"}}]'),
 ]
 RUBY_PRELUDE = """
     require "active_support/all"
@@ -93,7 +93,7 @@ RUBY_PRELUDE = """
 RUBY = [
     (r'{a: [nil, true, 0, -1, -256, 4711, -2**64, 600.0, "Zo\u00eb", "\xff\0".b, :a], 1 => /b/}',
      '{"a":[null,true,0,-1,-256,4711,-18446744073709551616,600.0,"Zoë","/wA=","a"],"1":"b"}'),
-    ("User.new", '{"email":"ada@example.org","owner":null}'),
+    ("User.new", '{"email":"ada@example.org","owner":"[Circular]"}'),
     (r'[1.5, 1.5, 2**40, :"\u00eb", Pair.new(1, 2), Set[3], Hash.new(0), 1r/3, 1..2, User, s, s]',
      '[1.5,1.5,1099511627776,"ë",{"a":1,"b":2},[3],{},[1,3],{"excl":false,"begin":1,"end":2},'
      '"User","x","x"]'),

@@ -6,7 +6,7 @@ struct MessagePackReader: ValueGraphReader {
     /// The prefix that `ActiveSupport::MessagePack` writes.
     private static let railsSignature: [UInt8] = [0xcc, 0x80]
     private static let timestampType: Int8 = -1
-    /// The evidence of one byte of text. Any scalar counts as 1, and a name as three more bytes.
+    /// The evidence of one byte of text. A scalar counts as 1, and a name as three more bytes.
     private static let textEvidence = 12
     private static let minEvidence = 3 * textEvidence
 
@@ -15,10 +15,13 @@ struct MessagePackReader: ValueGraphReader {
     /// A score for content that is rare in random bytes. The format has no magic bytes, so a hash
     /// or binary identifier is now and then a valid array.
     private var evidence = 0
+    /// Whether the root declares its length in 16 or 32 bits, which are rarely right by chance.
+    private let hasLongHeader: Bool
 
     init(_ bytes: ArraySlice<UInt8>) {
         input = SerializedInput(bytes.dropFirst(bytes.starts(with: Self.railsSignature) ? 2 : 0))
         graph = ValueGraph(inputSize: bytes.count)
+        hasLongHeader = input.rest.first ?? 0 >= 0xdc
     }
 
     mutating func readDocument() throws(TranscodingError) -> ValueGraph.ID {
@@ -65,7 +68,8 @@ struct MessagePackReader: ValueGraphReader {
         guard status == MSGPACK_UNPACK_SUCCESS else { throw .malformed }
         let bytes = try input.bytes(size)
         let content = unsafe unpacked.data.via
-        evidence += 1
+        // Most bytes of a sparse bitmap are valid scalars.
+        if size > 1 || hasLongHeader { evidence += 1 }
         switch unsafe unpacked.data.type {
         case MSGPACK_OBJECT_NIL: return .null
         case MSGPACK_OBJECT_BOOLEAN: return unsafe .bool(content.boolean)

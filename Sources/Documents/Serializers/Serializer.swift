@@ -18,7 +18,11 @@ package enum Serializer: Hashable, Sendable {
 
     /// Converts one complete value, which may follow a cache library's header, to at most `limit`
     /// bytes of JSON. The caller removes compression and base64.
-    package static func transcode(_ bytes: UnsafeRawBufferPointer, limit: Int) -> Transcoding {
+    ///
+    /// - Parameter header: The bytes before the compressed stream that held the value, if any.
+    package static func transcode(
+        _ bytes: UnsafeRawBufferPointer, after header: ArraySlice<UInt8> = [], limit: Int
+    ) -> Transcoding {
         guard let layout = unsafe SerializedLayout(of: bytes) else { return .unrecognized }
         let payload = unsafe [UInt8](bytes.assumingMemoryBound(to: UInt8.self))[layout.start...]
         let limit = min(limit, baseOutputLimit + maxExpansion * payload.count)
@@ -27,6 +31,8 @@ package enum Serializer: Hashable, Sendable {
         case .pickle: return PickleReader.transcode(payload, as: .pickle, limit)
         case .php: return PHPReader.transcode(payload, as: .php, limit)
         case .igbinary: return IgbinaryReader.transcode(payload, as: .php, limit)
+        case .marshal where unsafe header == [1] || layout.start == 1 && bytes[0] == 0:
+            return RailsEntryReader.transcode(payload, as: .marshal, limit)
         case .marshal: return MarshalReader.transcode(payload, as: .marshal, limit)
         case .json: return JSONPayloadReader.transcode(payload, as: nil, limit)
         }
@@ -40,7 +46,8 @@ package enum Transcoding: Hashable, Sendable {
     /// The value exceeds a limit on depth, work or output.
     case oversized
     /// Compact JSON in valid UTF-8. The serializer is nil for JSON behind a library's header.
-    case document([UInt8], Serializer?)
+    /// `binary` has the ascending ranges of the base64 that stands for bytes other than UTF-8.
+    case document([UInt8], Serializer?, binary: [Range<Int>] = [])
 }
 
 enum TranscodingError: Error { case malformed, oversized }
@@ -60,8 +67,8 @@ extension ValueGraphReader {
         var reader = Self(bytes)
         do {
             let root = try reader.readDocument()
-            return .document(
-                try ValueGraphWriter.json(of: root, in: reader.graph, limit: limit), serializer)
+            let (json, binary) = try ValueGraphWriter.json(of: root, in: reader.graph, limit: limit)
+            return .document(json, serializer, binary: binary)
         } catch {
             return error == .oversized ? .oversized : .unrecognized
         }

@@ -2,22 +2,23 @@ import GrepvineDistCore
 import GrepvineJSON
 
 /// Expands a value graph to JSON. A shared value is repeated, and a reference to an enclosing value
-/// becomes `null`.
+/// becomes `"[Circular]"`, because `null` would satisfy a test for a missing owner or parent.
 struct ValueGraphWriter {
     private let graph: ValueGraph
     private let limit: Int
     private var output: [UInt8] = []
+    private var binary: [Range<Int>] = []
     /// Whether each value encloses the one being written.
     private var isOpen: [Bool]
     /// Aliases produce no output, so they are counted against the limit separately.
     private var aliasCount = 0
 
     static func json(of root: ValueGraph.ID, in graph: ValueGraph, limit: Int)
-        throws(TranscodingError) -> [UInt8]
+        throws(TranscodingError) -> (json: [UInt8], binary: [Range<Int>])
     {
         var writer = Self(graph, limit: limit)
         try writer.write(root, depth: 0)
-        return writer.output
+        return (writer.output, writer.binary)
     }
 
     private init(_ graph: ValueGraph, limit: Int) {
@@ -28,7 +29,7 @@ struct ValueGraphWriter {
     private mutating func write(_ id: ValueGraph.ID, depth: Int) throws(TranscodingError) {
         guard depth <= ValueGraph.maxDepth else { throw .oversized }
         let isCycle = isOpen[id]
-        let value = isCycle ? .null : graph[id]
+        let value = isCycle ? .text("[Circular]") : graph[id]
         isOpen[id] = true
         switch value.kind {
         case .literal: output += value.bytes
@@ -60,12 +61,13 @@ struct ValueGraphWriter {
 
     /// Writes a string as it is, and any other key as a string that contains its JSON.
     private mutating func writeKey(_ id: ValueGraph.ID, depth: Int) throws(TranscodingError) {
-        let start = output.count
+        let (start, binaryCount) = (output.count, binary.count)
         try write(id, depth: depth)
         guard output[start] != UInt8(ascii: "\"") else { return }
         let json = Array(output[start...])
         output.removeLast(json.count)
         try writeString(json[...])
+        if binary.count > binaryCount { binary[binaryCount...] = [start + 1..<output.count - 1] }
     }
 
     private mutating func writeString(_ bytes: ArraySlice<UInt8>) throws(TranscodingError) {
@@ -74,7 +76,9 @@ struct ValueGraphWriter {
             return JSONWriter.append(to: &output) { $0.value(text) }
         }
         put("\"")
+        let start = output.count
         Base64.append(Array(bytes), to: &output)
+        binary.append(start..<output.count)
         put("\"")
     }
 

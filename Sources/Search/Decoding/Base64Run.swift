@@ -1,6 +1,7 @@
 import CVectors
+import GrepvineDocuments
 
-/// A run of base64 that decodes to a compressed stream or to something like text.
+/// A run of base64 that decodes to a compressed stream, a serialized value or something like text.
 ///
 /// Both alphabets are accepted, with or without padding. A run continues across the JSON escapes of
 /// its own characters, and across the line breaks of MIME.
@@ -176,8 +177,11 @@ struct Base64Run {
             let hasHeader =
                 unsafe count < 48
                 ? StreamHeader.first(in: sample, 0..<1) != nil : StreamHeader.exists(in: sample)
-            return unsafe hasHeader && hasStream(self)
-                ? .max : sample.textScore
+            if hasHeader, hasStream(self) { return .max }
+            let score = unsafe sample.textScore
+            guard score < minTextScore, size == Self.sampleSize, count < size else { return score }
+            // A small object has too little text. With a limit of 0, it is only parsed.
+            return unsafe Serializer.transcode(sample, limit: 0) == .unrecognized ? score : .max
         }
     }
 

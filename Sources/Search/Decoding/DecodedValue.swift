@@ -11,6 +11,15 @@ package struct DecodedValue {
         var isCompressed = false
         /// The layer's lines with their runs of base64 decoded once, twice, and so on.
         var expansions: [DecodedText] = []
+        /// The ranges of the base64 that transcoding has written for binary strings.
+        var binary: [Range<Int>] = []
+
+        /// The text with a replacement character for each binary string; nil if it has none.
+        var withoutBinary: [UInt8]? {
+            guard !binary.isEmpty else { return nil }
+            let places = binary.map { ValueDecoder.Payload(range: $0, content: [], encodings: []) }
+            return text.bytes.replacing(places) { output, _ in output += "\u{fffd}".utf8 }
+        }
     }
 
     /// A part of a layer that is decoded on its own.
@@ -18,6 +27,8 @@ package struct DecodedValue {
         let range: Range<Int>
         /// The index in `contents`, if the range stands for an entire stored column.
         let root: Int?
+        /// The bytes before the stream that held the range.
+        var header: ArraySlice<UInt8> = []
     }
 
     /// The maximum number of bytes that the streams of one value may yield.
@@ -30,6 +41,8 @@ package struct DecodedValue {
     private(set) var layers: [Layer] = []
     /// Each stored column without the wrappers around all of it; nil if they are not intact.
     private var contents: [[UInt8]?]
+    /// The ranges of binary strings, by index in `contents`.
+    private var binaryOfContents: [Int: [Range<Int>]] = [:]
     /// The total size of the streams' and runs' contents.
     private var producedBytes = 0
     private var decoder: ValueDecoder
@@ -62,6 +75,9 @@ package struct DecodedValue {
 
     /// The reasons why a part of the value could not be decoded.
     package var failures: GrepEncodings { decoder.failures }
+
+    /// Whether a serialized column is too large to have a document. Its bytes remain readable.
+    package var exceedsTranscodingLimit: Bool { decoder.exceedsTranscodingLimit }
 
     /// The number of bytes that decoding has produced.
     package var size: Int { max(decoder.work, producedBytes) }
@@ -167,9 +183,15 @@ package struct DecodedValue {
                 let gaps = Self.gaps(in: column, between: payloads)
                 var root = entry.root
                 // A stream within a serialized object is one of its strings, and not a wrapper.
-                if let index = root, let json = unsafe decoder.transcode(bytes.part(column)) {
+                if let index = root,
+                    let (json, binary) = unsafe decoder.transcode(
+                        bytes.part(column), after: entry.header)
+                {
+                    if !binary.isEmpty { binaryOfContents[index] = binary }
                     (contents[index], root) = (json.bytes, nil)
                     serializers.formUnion(text.encodings.union(json.encodings))
+                } else if exceedsTranscodingLimit {
+                    root = nil
                 } else if let root, payloads.isEmpty {
                     contents[root] =
                         column.count == bytes.count ? text.bytes : Array(text.bytes[column])
@@ -186,7 +208,9 @@ package struct DecodedValue {
                     inner.bytes +=
                         copied > column.lowerBound ? [10] : text.bytes[copied..<column.lowerBound]
                     places.append(
-                        Column(range: inner.append(payload), root: isWrapper ? root : nil))
+                        Column(
+                            range: inner.append(payload), root: isWrapper ? root : nil,
+                            header: text.bytes[column].prefix(payload.range.lowerBound)))
                     if payload.encodings != .base64 { layer.isCompressed = true }
                     producedBytes += payload.content.count
                     copied = column.upperBound
@@ -210,8 +234,14 @@ package struct DecodedValue {
     private mutating func addTranscodedLayer(_ columns: [Range<Int>]) {
         let stored = layers[0].text.bytes
         var (text, copied) = (DecodedText(bytes: [], encodings: serializers), 0)
-        for case (let column, let content?) in zip(columns, contents) {
+        var binary: [Range<Int>] = []
+        for (index, column) in columns.enumerated() {
+            guard let content = contents[index] else { continue }
             text.bytes += stored[copied..<column.lowerBound]
+            let start = text.bytes.count
+            for range in binaryOfContents[index] ?? [] {
+                binary.append(start + range.lowerBound..<start + range.upperBound)
+            }
             text.bytes += content
             copied = column.upperBound
         }
@@ -222,7 +252,7 @@ package struct DecodedValue {
         let runs = unsafe text.bytes.withUnsafeBytes {
             unsafe decoder.runs(in: $0, 0..<$0.count, depth: Self.maxDepth)
         }
-        layers.append(Layer(text: text, expansions: expansions(of: text, runs)))
+        layers.append(Layer(text: text, expansions: expansions(of: text, runs), binary: binary))
     }
 
     /// Returns the parts of a column that its payloads do not cover.

@@ -20,6 +20,14 @@ extension LineMatcher {
             guard unsafe text.bytes.withUnsafeBytes({ unsafe hasMatchingLine($0) }) else {
                 continue
             }
+            // Any short word occurs by chance in the base64 that stands for an image.
+            if let rest = layer.withoutBinary,
+                unsafe !rest.withUnsafeBytes({ unsafe matchesAnySpelling(of: $0) }),
+                unsafe layer.text.bytes.withUnsafeBytes({ unsafe matchesAnySpelling(of: $0) })
+            {
+                chosen.text.bytes = rest
+                continue
+            }
             text.encodings.formUnion(layer.text.encodings)
             // A serialized value is one line, which has matched, whatever bytes it is stored in.
             if query.options.inverted, depth > 0, !value.serializers.isEmpty {

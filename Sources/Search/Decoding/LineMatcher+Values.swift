@@ -53,7 +53,7 @@ extension LineMatcher {
     }
 
     /// Returns the text that decides about a value's hit, or nil if it cannot have one. `passes` is
-    /// true, or nil if the JSON path could not test the value.
+    /// true, or nil if a condition could not test the value.
     package mutating func textToSearch(in value: DecodedValue) -> (
         text: DecodedText, passes: Bool?
     )? {
@@ -64,6 +64,7 @@ extension LineMatcher {
         guard isMatch || !query.requiresMatchingLine, meetsConditions(decoded: value) else {
             return nil
         }
+        if value.exceedsTranscodingLimit, query.testsAbsence { return (text, nil) }
         let passes = testPath(on: value.content)
         return passes == false ? nil : (text, passes)
     }
@@ -79,6 +80,9 @@ extension LineMatcher {
 }
 
 extension GrepQuery {
+    /// Whether a value can be selected because a pattern does not match it.
+    package var testsAbsence: Bool { !requiresMatchingLine || !filter.excluded.isEmpty }
+
     /// Whether the search looks beyond the stored bytes of values.
     package var decodesValues: Bool {
         target == .unreadableValues || target == .values && !selectsEveryDocument

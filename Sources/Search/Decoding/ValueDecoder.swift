@@ -25,6 +25,8 @@ struct ValueDecoder {
     /// The most bytes that decompression may produce, and again transcoding.
     let limit: Int
     private var transcodedBytes = 0
+    /// Whether a serialized value has exceeded a limit, after which nothing is transcoded.
+    private(set) var exceedsTranscodingLimit = false
 
     /// The cost of starting a decompressor, as a number of input bytes.
     private static let attemptCost = 1024
@@ -32,15 +34,16 @@ struct ValueDecoder {
     init(limit: Int) { (self.limit, budget, inputBudget) = (limit, limit, 4 * limit) }
 
     /// Returns the JSON of a value that a serializer has written, or nil for any other value.
-    mutating func transcode(_ bytes: UnsafeRawBufferPointer) -> DecodedText? {
-        guard unsafe Serializer.mayHaveWritten(bytes), transcodedBytes <= limit else { return nil }
-        switch unsafe Serializer.transcode(bytes, limit: limit - transcodedBytes) {
+    mutating func transcode(_ bytes: UnsafeRawBufferPointer, after header: ArraySlice<UInt8>)
+        -> (json: DecodedText, binary: [Range<Int>])?
+    {
+        guard unsafe Serializer.mayHaveWritten(bytes), !exceedsTranscodingLimit else { return nil }
+        switch unsafe Serializer.transcode(bytes, after: header, limit: limit - transcodedBytes) {
         case .unrecognized: return nil
         case .oversized:
-            failures.insert(.oversized)
-            (transcodedBytes, work) = (.max, work + limit)
+            (exceedsTranscodingLimit, work) = (true, work + limit)
             return nil
-        case .document(let json, let serializer):
+        case .document(let json, let serializer, let binary):
             transcodedBytes += json.count
             work += json.count
             let encoding: GrepEncodings =
@@ -51,7 +54,7 @@ struct ValueDecoder {
                 case .marshal: .marshal
                 case nil: .header
                 }
-            return DecodedText(bytes: json, encodings: encoding)
+            return (DecodedText(bytes: json, encodings: encoding), binary)
         }
     }
 

@@ -100,7 +100,7 @@ import GrepvineDocuments
         guard let text = value.content,
             isContainer(text) || allowsScalar && !value.serializers.isEmpty
         else {
-            if !value.failures.isEmpty { isComplete = false }
+            if !value.failures.isEmpty || value.exceedsTranscodingLimit { isComplete = false }
             return nil
         }
         if !isKnownAsEncoded { isComplete = false }

@@ -28,7 +28,7 @@ struct SerializerTests {
     func realValues() throws {
         for (writer, bytes, expected) in try fixtures() {
             guard
-                case .document(let json, let serializer?) = transcode(
+                case .document(let json, let serializer?, _) = transcode(
                     bytes, limit: expected.utf8.count)
             else {
                 Issue.record("\(writer) is not a document: \(expected)")
@@ -115,6 +115,13 @@ struct SerializerTests {
         }
     }
 
+    @Test("a sparse bitmap that is valid MessagePack is not a document")
+    func bitmap() {
+        let days = [UInt8](repeating: 0, count: 14) + [0x40]
+        let bitmap: [[UInt8]] = [[0x88], days, [0x88], days, [0x88], days, [1]]
+        #expect(transcode(Array(bitmap.joined())) == .unrecognized)
+    }
+
     @Test("a corrupt value is refused or becomes valid JSON")
     func mutations() throws {
         var generator = SeededGenerator(seed: 76)
@@ -127,7 +134,7 @@ struct SerializerTests {
                     UInt8(truncatingIfNeeded: generator.next())
                 }
                 bytes.replaceSubrange(index...index, with: noise)
-                guard case .document(let json, _) = transcode(bytes) else { continue }
+                guard case .document(let json, _, _) = transcode(bytes) else { continue }
                 documents += 1
                 #expect(String(validating: json, as: UTF8.self) != nil)
                 var tokenizer = JSONTokenizer(json, maxDepth: 256)
