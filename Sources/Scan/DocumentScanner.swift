@@ -61,6 +61,8 @@ struct DocumentScanner {
     /// While most strings match, `rulesOut` would only search them a second time.
     private var consecutiveMatches = 0
     private var bytesUntilPoll = Self.pollInterval
+    /// The bytes that an inspected record counts towards the next poll, in addition to its size.
+    private let pathCost: Int
     /// The bytes to visit before the scan is interrupted once, to continue on several threads.
     var bytesUntilLong = Int.max
     /// The first values that were searched, until the matcher has adapted to them.
@@ -91,6 +93,8 @@ struct DocumentScanner {
                 && task.query.binary == .text
         seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
         ignoresEscapedQuotes = matcher.ignoresEscapedQuotes
+        let isCostly = [matcher.hasCostlyPath, counter.hasCostlyPath].contains(true)
+        pathCost = isCostly ? Self.pollInterval / 16 : 0
         elementPrefilter = matcher.elementPrefilter
         prefilter = ignoresValues || target == .unreadableValues ? nil : matcher.prefilter
         isSampling = !task.query.selectsEveryDocument
@@ -198,6 +202,7 @@ struct DocumentScanner {
         slices: [Range<Int>]? = nil
     ) -> MatchedDocument? {
         guard hasBudgetLeft(), verifyIntegrity(record, of: segment) else { return nil }
+        bytesUntilPoll -= pathCost
         if target == .keys { return inspectKey(of: record) }
         if slices == nil { work.scannedBytes += UInt64(record.originalSize) }
         if ignoresValues {
@@ -276,11 +281,12 @@ struct DocumentScanner {
         if let slices {
             if forms == .encoded, countLines(in: slices, of: value) > 0 { return true }
             return slices.contains {
-                matcher.respell(.init(rebasing: value[$0]), isSlice: true) != nil
+                matcher.respell(.init(rebasing: value[$0]), isProbe: true) != nil
             }
         }
         guard forms == .encoded else {
-            return prefilter?.rulesOut(value, forms: forms) != true && matcher.respell(value) != nil
+            return prefilter?.rulesOut(value, forms: forms) != true
+                && matcher.respell(value, isProbe: true) != nil
         }
         let decoded = DecodedValue(value)
         work.scannedBytes += UInt64(decoded.size)

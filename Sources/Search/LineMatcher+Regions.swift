@@ -20,6 +20,9 @@ extension LineMatcher {
         prefilter?.findsEscapedElements == true ? prefilter : nil
     }
 
+    /// Whether the JSON path may take long even for a small document.
+    package var hasCostlyPath: Bool { !jsonFilter.isEmpty && !jsonFilter.hasFastPath }
+
     /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
     /// `limit`.
     package mutating func count(in lines: UnsafeRawBufferPointer, upTo limit: Int) -> Int {

@@ -102,4 +102,24 @@ struct ScanWorkTests {
         }
         #expect(state == .complete && hits == expected)
     }
+
+    @Test(
+        "a path without a fast path can be interrupted after 16 small documents",
+        arguments: [true, false])
+    func costlyPath(isCount: Bool) throws {
+        let fixture = Self.fixture()
+        var query = GrepQuery("")
+        if isCount { query.grouping = .jsonPath("$[-1]") } else { query.filter.jsonPath = "$[-1]" }
+        query.prepareForCounting()
+        var search = try SnapshotSearch(
+            SearchTask(
+                id: 1, query: query, partitions: PartitionSet(Partition.all),
+                time: WallTime(milliseconds: 1), snapshot: fixture.snapshot(withIndex: false),
+                timeout: .seconds(60)))
+        while search.work.documents == 0 {
+            let report = search.report(shouldStop: { false }, shouldYield: { true })
+            try #require(report.state == .inProgress)
+        }
+        #expect(search.work.documents <= 16)
+    }
 }

@@ -38,6 +38,42 @@ struct JSONQueryTests {
         #expect(values?.joined(separator: " ") == expected)
     }
 
+    @Test("a descendant segment visits a container before its children, and these in order")
+    func descendants() throws {
+        let text = Array("[1,[2,[3],[4]],[5,[6]]]".utf8)
+        let ranges = try text.withUnsafeBytes { try JSONQuery("$..[0]").ranges(in: $0) }
+        #expect(ranges?.flatMap { text[$0] } == Array("123456".utf8))
+    }
+
+    @Test("a small document allows little work")
+    func smallDocument() throws {
+        let step = "[*,*,*,*,*,*,*,*]"
+        #expect(try test("$" + String(repeating: step, count: 3), "[[[[1]]]]") == true)
+        #expect(try test("$" + String(repeating: step, count: 4), "[[[[1]]]]") == nil)
+    }
+
+    @Test(
+        "a text that resembles JSON and lacks a required string is not parsed",
+        arguments: ["[0.5,?,1]", "[-1,?,1]\n", "{\r\n?\r\n}\r\n", "[ ? ]"])
+    func unparsed(_ text: String) throws {
+        #expect(try test("$.a", text) == false)
+        #expect(try test("!$.a", text) == nil)
+    }
+
+    @Test("a serialized string is found at every offset, also after other escapes")
+    func offsets() {
+        for (before, after) in (0..<40).flatMap({ [($0, 0), ($0, 20)] }) {
+            let text =
+                #"["\n:\t"# + String(repeating: " ", count: before) + #"s:1:\""#
+                + String(repeating: " ", count: after)
+            Array(text.utf8).withUnsafeBytes { bytes in
+                let found = [#"s:1:\""#, #"s:2:\""#].map { bytes.contains($0.utf8) }
+                #expect(found == [true, false])
+                #expect(ValueForms(of: bytes) == .encoded)
+            }
+        }
+    }
+
     @Test("only a query that ends in one name has a parent")
     func parent() throws {
         let (parent, name) = try #require(try JSONQuery("$.a").parentAndName)

@@ -31,6 +31,9 @@ struct HitCounter {
         (countsMatches, decodesValues) = (query.output == .matchCounts, query.target == .values)
     }
 
+    /// Whether the JSON path may take long even for a small document.
+    var hasCostlyPath: Bool { extractor?.hasFastPath == false }
+
     /// Counts a matching document. `value` is needed only if `readsValues`, and not for a
     /// collection, whose elements are counted as they are selected.
     @inline(__always)

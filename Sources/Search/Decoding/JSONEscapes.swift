@@ -52,12 +52,25 @@ package enum JSONEscapes {
         where isWanted: (_ scalar: UInt32, _ lastByte: UInt8) -> Bool = { _, _ in true }
     ) -> Int? {
         var index = start
+        while let (offset, escape) = unsafe find(in: bytes, from: index) {
+            if unsafe isWanted(escape.scalar, bytes[escape.end - 1]) { return offset }
+            index = escape.end
+        }
+        return nil
+    }
+
+    /// Returns the next escape sequence and its offset.
+    @inline(__always)
+    private static func find(in bytes: UnsafeRawBufferPointer, from start: Int) -> (Int, Escape)? {
+        var index = start
         while true {
-            index = unsafe bytes.first(of: backslash, from: index, to: bytes.count)
+            // In most scripts, one escape follows another.
+            if index < bytes.count, unsafe bytes[index] != backslash {
+                index = unsafe bytes.first(of: backslash, from: index, to: bytes.count)
+            }
             guard index < bytes.count else { return nil }
-            let escape = unsafe escape(in: bytes, at: index)
-            if let escape, unsafe isWanted(escape.scalar, bytes[escape.end - 1]) { return index }
-            index = escape?.end ?? index + 1
+            if let escape = unsafe escape(in: bytes, at: index) { return (index, escape) }
+            index += 1
         }
     }
 
@@ -100,9 +113,7 @@ package enum JSONEscapes {
             var end = lineEnd
             while end > index, unsafe text[end - 1] != quote { end -= 1 }
             let quoted = unsafe text.part(0..<end)
-            while let start = unsafe first(in: quoted, from: index),
-                let escape = unsafe escape(in: quoted, at: start)
-            {
+            while let (start, escape) = unsafe find(in: quoted, from: index) {
                 if copied == 0 { output.reserveCapacity(text.count) }
                 if copied < start {
                     unsafe append(text.part(copied..<start), to: &output, isAbridged)

@@ -42,15 +42,16 @@ extension LineMatcher {
 
     /// Replaces the lines whose matches come from another spelling. Returns nil if there are none.
     ///
-    /// - Parameter isSlice: Whether the text is part of a value, which may be JSON as a whole.
+    /// - Parameter isProbe: Whether to return an empty text as soon as a line may be replaced.
     package mutating func respell(
-        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [], isSlice: Bool = false
+        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [], isProbe: Bool = false
     ) -> DecodedText? {
         if case .everyLine = finder.strategy { return nil }
         var result = DecodedText(bytes: [], encodings: [])
         var places = expansions.map { _ in -1 ..< -1 }
         var (next, copied) = (0, 0)
-        var isAllJSON: Bool? = isSlice ? true : nil
+        // A probe may see only a slice of a document.
+        var isAllJSON: Bool? = isProbe ? true : nil
         func isJSON(_ line: UnsafeRawBufferPointer) -> Bool {
             if isAllJSON == nil { isAllJSON = unsafe text.isJSONRecord }
             return unsafe isAllJSON == true || line.count < text.count && line.isJSONRecord
@@ -75,11 +76,13 @@ extension LineMatcher {
                     unsafe !showsOriginals && (!expansions.isEmpty || line.contains(#"{""#.utf8))
                         || isJSON(line)
                 else { continue }
+                if isProbe { return result }
             }
             guard
                 let spelling = unsafe spelling(
                     ofLine: range, in: text, isMatch: isMatch, zip(expansions, places))
             else { continue }
+            if isProbe { return result }
             unsafe result.bytes.append(raw: text.part(copied..<range.lowerBound))
             if showsOriginals, unsafe isJSON(line) {
                 let place = result.bytes.count..<result.bytes.count + spelling.bytes.count

@@ -17,23 +17,25 @@ package enum ValueForms: UInt8, Sendable {
 
     /// Probes a string, or one column of an element.
     package init(of bytes: UnsafeRawBufferPointer) {
-        if unsafe StreamHeader.exists(in: bytes) || Serializer.mayHaveWritten(bytes)
-            || Base64Run.leading(bytes, hasStream: { _ in true }) != nil
+        if unsafe Self.mayBeWrapped(bytes)
             || Base64Run.first(in: bytes, from: 0, hasStream: { _ in true }) != nil
         {
             self = .encoded
+        } else if let first = unsafe JSONEscapes.first(in: bytes, from: 0) {
+            let other = unsafe JSONEscapes.first(in: bytes, from: first) { _, last in last != 0x22 }
+            let php = unsafe bytes.first(of: UInt8(ascii: ":"), then: 0x5c, after: 1) {
+                unsafe Self.followsPHPLength($0 + 1, in: bytes)
+            }
+            self = php != nil ? .encoded : other == nil ? .quoted : .escaped
         } else {
             self = .plain
-            var next = 0
-            while self != .encoded, let index = unsafe JSONEscapes.first(in: bytes, from: next) {
-                next = index + 2
-                if unsafe Self.followsPHPLength(index, in: bytes) {
-                    self = .encoded
-                } else if self != .escaped {
-                    self = unsafe bytes[index + 1] == 0x22 ? .quoted : .escaped
-                }
-            }
         }
+    }
+
+    /// Returns false unless a value may be compressed, serialized or base64 as a whole.
+    static func mayBeWrapped(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        unsafe StreamHeader.exists(in: bytes) || Serializer.mayHaveWritten(bytes)
+            || Base64Run.leading(bytes, hasStream: { _ in true }) != nil
     }
 
     /// Probes the stored lines of a collection, in which each backslash is doubled.

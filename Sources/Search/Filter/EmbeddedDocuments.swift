@@ -41,9 +41,11 @@ import GrepvineDocuments
         var (buffer, mayExist) = ([UInt8](), false)
         unsafe string.withText(buffer: &buffer) { text in
             let first = unsafe text.first { $0 > UInt8(ascii: " ") }
+            let last = unsafe text.last { $0 > UInt8(ascii: " ") }
             mayExist =
-                unsafe first == UInt8(ascii: "{") || first == UInt8(ascii: "[")
-                || ValueForms(of: text) == .encoded
+                unsafe first == UInt8(ascii: "{") && last == UInt8(ascii: "}")
+                || first == UInt8(ascii: "[") && last == UInt8(ascii: "]")
+                || ValueForms.mayBeWrapped(text)
         }
         return mayExist
     }

@@ -17,7 +17,7 @@ final class JSONEvaluator {
     }
 
     /// The limits on work, whose unit is about the cost of reading one byte.
-    private static let (minWork, workPerByte, maxWork) = (4 << 20, 1024, 512 << 20)
+    private static let (minWork, workPerByte, maxWork) = (256 << 10, 1024, 512 << 20)
     private static let workPerStep = 32
     private static let maxNodes = 1 << 20
     private static let maxComputedRegexes = 64
@@ -104,14 +104,20 @@ final class JSONEvaluator {
             guard embedded.isComplete else { throw Untestable() }
         }
         guard node.isContainer else { return }
-        for selector in segment.selectors {
-            let found = try select(selector, in: node)
-            try hold(found.count)
-            selected += found
-        }
-        guard segment.isDescendant else { return }
-        try withChildren(of: node) { children throws(Untestable) in
-            for child in children { try apply(segment, to: child, into: &selected) }
+        // Recursion would need the document's depth of stack for each filter within another.
+        var (next, pending) = (Optional(node), [JSONNode]())
+        while let container = next {
+            for selector in segment.selectors {
+                let found = try select(selector, in: container)
+                try hold(found.count)
+                selected += found
+            }
+            guard segment.isDescendant else { return }
+            let inner = try withChildren(of: container) { $0.filter(\.isContainer) }
+            try hold(inner.count)
+            pending += inner.reversed()
+            next = pending.popLast()
+            if next != nil { heldNodes -= 1 }
         }
     }
 

@@ -5,7 +5,7 @@ package struct JSONExtractor: Sendable {
     private let query: JSONQuery
     private let scope: EmbeddedDocuments.Scope
     private var matcher = JSONPathMatcher(mayHoldDocument: EmbeddedDocuments.mayExist)
-    private var hasFastPath = false
+    package private(set) var hasFastPath = false
     private var buffer: [UInt8] = []
 
     /// - Parameter isRaw: Whether the path steps only into strings that hold plain JSON.

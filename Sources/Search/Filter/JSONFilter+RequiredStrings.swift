@@ -6,20 +6,15 @@ import GrepvineDocuments
 /// JSON has one spelling of a string unless it uses the escapes `\u` or `\/`, which can stand for
 /// characters that need no escape. A document that contains either pair of bytes may therefore pass
 /// the filter without containing the strings. Numbers have many spellings and contribute nothing.
-extension JSONFilter {
-    /// An AND of ORs of byte strings, not case-folded. A document that passes the filter and has no
-    /// `\u` and no `\/` contains a string of each clause, in its own text or in one of its
-    /// `EmbeddedDocuments`. Compared values come before member names, being usually rarer.
-    package var requiredStrings: [[[UInt8]]] {
-        guard let expression else { return [] }
-        let all = expression.clauses(withNames: false) + expression.clauses(withNames: true)
+extension JSONExpression {
+    /// The clauses of `JSONFilter.requiredStrings`.
+    var requiredStrings: [[[UInt8]]] {
+        let all = clauses(withNames: false) + clauses(withNames: true)
         var found: [[[UInt8]]] = []
         for clause in all where !found.contains(clause) { found.append(clause) }
         return found
     }
-}
 
-extension JSONExpression {
     /// Returns the clauses that the expression, or its negation, requires.
     fileprivate func clauses(isNegated: Bool = false, withNames: Bool) -> [[[UInt8]]] {
         switch self {

@@ -22,6 +22,10 @@ package struct JSONFilter: Sendable {
     private var matcher = JSONPathMatcher(mayHoldDocument: EmbeddedDocuments.mayExist)
     /// The matchers for the other paths, if not all fit into one.
     private var others: [JSONPathMatcher] = []
+    /// An AND of ORs of byte strings, not case-folded. A document that passes the filter and has no
+    /// `\u` and no `\/` contains a string of each clause, in its own text or in one of its
+    /// `EmbeddedDocuments`. Compared values come before member names, being usually rarer.
+    package private(set) var requiredStrings: [[[UInt8]]] = []
     /// A scanner for one of `requiredStrings`, which rejects most documents without parsing them.
     private var prefilter: Prefilter?
 
@@ -38,6 +42,7 @@ package struct JSONFilter: Sendable {
         var parser = try JSONPathParser(text)
         let root = try parser.parseCondition()
         expression = root
+        requiredStrings = root.requiredStrings
         if isRaw { scope = .json }
         if let first = link(root, Self.accept, Self.reject) {
             (firstBranch, hasFastPath) = (first, true)
@@ -151,11 +156,16 @@ package struct JSONFilter: Sendable {
     /// Returns whether a text is an object or array, or begins and ends like one.
     @inline(__always)
     package static func resemblesJSON(_ text: UnsafeRawBufferPointer) -> Bool {
-        guard text.count > 2 else { return unsafe JSONNode(text)?.isContainer == true }
-        let last = unsafe text[text.count - (text[text.count - 1] == 10 ? 2 : 1)]
-        switch unsafe (Unicode.Scalar(text[0]), Unicode.Scalar(text[1]), Unicode.Scalar(last)) {
-        case ("{", "\"", "}"), ("{", "\n", "}"), ("{", " ", "}"): return true
-        case ("[", "\"", "]"), ("[", "\n", "]"), ("[", "{", "]"), ("[", "[", "]"): return true
+        var end = text.count
+        while end > 0, unsafe text[end - 1] == 10 || text[end - 1] == 13 { end -= 1 }
+        guard end >= 2 else { return false }
+        let second = unsafe Unicode.Scalar(text[1])
+        switch unsafe (Unicode.Scalar(text[0]), second, Unicode.Scalar(text[end - 1])) {
+        case ("{", "\"", "}"), ("[", "\"", "]"), ("[", "{", "]"), ("[", "[", "]"): return true
+        case ("{", _, "}") where second <= " ", ("[", _, "]") where second <= " ": return true
+        case ("[", "-", "]"), ("[", "0"..."9", "]"):
+            return unsafe text[end - 2] &- 0x30 < 10 || JSONNode(text) != nil
+        case ("\"", _, _): return false
         default: return unsafe JSONNode(text)?.isContainer == true
         }
     }

@@ -35,6 +35,37 @@ extension UnsafeRawBufferPointer {
         start < end ? unsafe start + grepvine_offset_of(address(start), byte, end - start) : start
     }
 
+    /// Returns the first offset that `isWanted` accepts among those of `head` with `tail` at
+    /// `distance` bytes after it.
+    @inline(__always)
+    func first(of head: UInt8, then tail: UInt8, after distance: Int, where isWanted: (Int) -> Bool)
+        -> Int?
+    {
+        var index = 0
+        while index + distance + 16 <= count {
+            var lanes =
+                unsafe grepvine_lanes_between(address(index), head, head)
+                & grepvine_lanes_between(address(index + distance), tail, tail)
+            while lanes != 0 {
+                let offset = index + lanes.trailingZeroBitCount
+                if isWanted(offset) { return offset }
+                lanes &= lanes - 1
+            }
+            index += 16
+        }
+        return stride(from: index, to: count - distance, by: 1).first {
+            unsafe self[$0] == head && self[$0 + distance] == tail && isWanted($0)
+        }
+    }
+
+    /// Returns whether a short string occurs. The standard library's search is not specialised.
+    func contains(_ string: some BidirectionalCollection<UInt8>) -> Bool {
+        guard let head = string.first, let tail = string.last else { return true }
+        return unsafe first(of: head, then: tail, after: string.count - 1) {
+            unsafe self[$0...].starts(with: string)
+        } != nil
+    }
+
     /// Returns the start of the line that contains `index`, looking back no further than `start`.
     func lineStart(of index: Int, from start: Int) -> Int {
         var at = index
