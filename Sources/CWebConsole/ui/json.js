@@ -13,7 +13,16 @@ function parse(text) {
   }
 }
 
-/** Indents an excerpt, and keeps its marks. Returns null unless it is a JSON object or array. */
+/** Returns the button that hides and shows the members of an object or array. */
+const foldButton = (members) => h("button.json-fold", {
+  type: "button", "aria-label": "Members", "aria-expanded": "true",
+  onclick({ target }) {
+    members.hidden = !members.hidden;
+    target.setAttribute("aria-expanded", !members.hidden);
+  },
+});
+
+/** Returns an excerpt as a tree with its marks; null unless it is a JSON object or array. */
 export function formatted({ parts, before, after }) {
   const text = parts.join("");
   if (before || after || !(parse(text) instanceof Object)) return null;
@@ -24,14 +33,21 @@ export function formatted({ parts, before, after }) {
     return !part ? [] : index % 2 ? h("mark", part) : part;
   });
   const newline = (step) => new Text(`\n${"  ".repeat(Math.min(maxIndent, depth += step))}`);
-  const output = new DocumentFragment();
+  const open = [new DocumentFragment()];
   for (const { 0: token, 1: string, 2: colon, 3: literal, index } of text.matchAll(tokens)) {
     const kind = colon ? "name" : string ? "string" : literal ? "literal" : "sign";
-    output.append(h(`span.json-${kind}`, /^[}\]]$/.test(token) && newline(-1),
-      marked(index, index + token.length), token === ":" && " ",
-      /^[{[,]$/.test(token) && newline(token === "," ? 0 : 1)));
+    if (/^[}\]]$/.test(token)) (depth > maxIndent ? open.at(-1) : open.pop()).append(newline(-1));
+    open.at(-1).append(h(`span.json-${kind}`, marked(index, index + token.length),
+      token === ":" && " ", token === "," && newline(0)));
+    if (!/^[{[]$/.test(token)) continue;
+    if (depth < maxIndent) {
+      const members = h("span");
+      open.at(-1).append(foldButton(members), members);
+      open.push(members);
+    }
+    open.at(-1).append(newline(1));
   }
-  return output;
+  return open[0];
 }
 
 /** Returns the paths of the first scalar members of some texts, to a depth of three. */

@@ -217,6 +217,9 @@ def test_a_pickled_django_user_is_shown_as_a_tree(nodes, console):
     shows(page, "code.json", '"email": "ada@example.org"', "the members are indented")
     shows(page, "code.json mark", ["ada@"], "the match is marked")
     shows(page, ".facts", "pickle", "the serializer is named")
+    for is_visible in False, True:
+        page.locator(".json-fold").first.click()
+        assert page.locator("code.json mark").is_visible() == is_visible
 
 
 def test_a_hash_is_shown_as_an_object(nodes, console):
