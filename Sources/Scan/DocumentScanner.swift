@@ -288,6 +288,7 @@ struct DocumentScanner {
             return prefilter?.rulesOut(value, forms: forms) != true
                 && matcher.respell(value, isProbe: true) != nil
         }
+        if matcher.rulesOut(serialized: value) { return false }
         let decoded = DecodedValue(value)
         work.scannedBytes += UInt64(decoded.size)
         bytesUntilPoll -= decoded.failures.isEmpty ? decoded.size : Self.pollInterval

@@ -16,7 +16,8 @@ struct LineFinder: Sendable {
     private(set) var strategy: Strategy
     /// The sequences from which `adapt` chooses those of the prefilter.
     private var choices: [ByteSequences] = []
-    private var alphabet: MatchAlphabet?
+    private(set) lazy var serializedPrefilter = SerializedPrefilter(choices)
+    private(set) var alphabet: MatchAlphabet?
     private let endsLinesWithCRLF: Bool
     /// Whether the pattern is empty, and so matches at every offset.
     private let isEmptyPattern: Bool
@@ -109,13 +110,14 @@ struct LineFinder: Sendable {
         hasNoAssertions = !syntax.hasAssertions
         significantEscapes = SignificantEscapes(syntax)
         automaton = try GlushkovNFA(syntax)
+        alphabet = MatchAlphabet(syntax)
         let required = RequiredByteSequences(syntax)
         if automaton.matchesEveryLine {
             strategy = .everyLine
         } else if let sequence = required.equivalent {
             (choices, strategy) = ([sequence], .exact(Prefilter(sequence)))
         } else {
-            (choices, alphabet) = (Prefilter.choices(required, of: syntax), MatchAlphabet(syntax))
+            choices = Prefilter.choices(required, of: syntax)
             strategy = choices.first.map { .prefiltered(Prefilter($0)) } ?? .automaton
             dfa = try LazyDFA(automaton)
         }

@@ -20,6 +20,11 @@ extension LineMatcher {
         prefilter?.findsEscapedElements == true ? prefilter : nil
     }
 
+    /// Returns true if a value is serialized, and has no hit whatever its document is.
+    package mutating func rulesOut(serialized value: UnsafeRawBufferPointer) -> Bool {
+        unsafe query.requiresMatchingLine && finder.serializedPrefilter?.rulesOut(value) == true
+    }
+
     /// Whether the JSON path may take long even for a small document.
     package var hasCostlyPath: Bool { !jsonFilter.isEmpty && !jsonFilter.hasFastPath }
 

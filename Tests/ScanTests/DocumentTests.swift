@@ -1,6 +1,7 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineScan
+import GrepvineSearch
 import GrepvineStorage
 import TestSupport
 import Testing
@@ -195,22 +196,56 @@ struct DocumentTests {
         #expect(fixture.run(fixture.task(["k"], for: 0..<1)).first?.hits.count == 1)
     }
 
-    @Test("a path reads the values of the real serializers, plain and compressed")
-    func realValues() throws {
+    /// Returns the objects and arrays that real libraries have serialized.
+    private static func samples() throws -> [(name: Substring, value: [UInt8], json: Substring)] {
         let file = URL(filePath: #filePath).deletingLastPathComponent()
             .appending(path: "../DistCoreTests/Documents/serialized-values.txt")
         let rows = try String(contentsOf: file, encoding: .utf8).split(separator: "\n")
+            .map { $0.split(separator: "\t") }
         try #require(rows.count > 40)
-        var query = GrepQuery("")
-        query.filter.jsonPath = "$.*"
-        for row in rows.map({ $0.split(separator: "\t") }) where "{[".contains(row[2].prefix(1)) {
+        return rows.filter { "{[".contains($0[2].prefix(1)) }.map { row in
             let digits = row[1].compactMap(\.hexDigitValue)
             let value: [UInt8] = stride(from: 0, to: digits.count, by: 2).map {
                 UInt8(16 * digits[$0] + digits[$0 + 1])
             }
+            return (row[0], value, row[2])
+        }
+    }
+
+    @Test("a serialized value is ruled out only if its document has no match", .long)
+    func serializedPrefilter() throws {
+        let samples = try Self.samples()
+        var ruledOut = 0
+        for word in Set(samples.flatMap { $0.json.split { !$0.isLetter } }) {
+            var matcher = try LineMatcher(GrepQuery(String(word)))
+            for (name, value, _) in samples
+            where value.withUnsafeBytes({ matcher.rulesOut(serialized: $0) }) {
+                let text = value.withUnsafeBytes { matcher.text(of: DecodedValue($0)) }
+                #expect(!text.isMatch, "\(word) in \(name)")
+                ruledOut += 1
+            }
+        }
+        #expect(ruledOut > 1000)
+    }
+
+    @Test("a pattern finds the encoded strings of a serialized value")
+    func encodedStrings() throws {
+        let text = Array("please write to lovelace about the engine".utf8)
+        let encodings: [ValueEncoding] = [.base64, .zlib, .base64OfZlib]
+        for string in encodings.map({ $0.encode(text) }) + [Array(#""love\u006cace""#.utf8)] {
+            let pickle: [UInt8] = [0x80, 4, 0x43, UInt8(string.count)] + string + [0x85, 0x2e]
+            #expect(try Self.hits(GrepQuery("lovelace"), Self.fixture(of: pickle)).count == 1)
+        }
+    }
+
+    @Test("a path reads the values of the real serializers, plain and compressed")
+    func realValues() throws {
+        var query = GrepQuery("")
+        query.filter.jsonPath = "$.*"
+        for (name, value, json) in try Self.samples() {
             for stored in [value, ValueEncoding.zlib.encode(value)] {
                 let lines = try Self.hits(query, Self.fixture(of: stored)).flatMap(\.lines)
-                #expect(lines.map(\.bytes) == [Array(row[2].utf8)], "\(row[0])")
+                #expect(lines.map(\.bytes) == [Array(json.utf8)], "\(name)")
             }
         }
     }
@@ -282,6 +317,7 @@ struct DocumentTests {
         arguments: [
             [#"{"to":"zo\u00eb.m@x"}"#, #"zo\u00eb.m@x"#, "zoë.m@x"],
             [#"{"log":"{\"to\":\"zo\\u00eb@x\"}"}"#, #"zo\\u00eb@x"#, "zoë@x"],
+            [#"["Zo\u00eb","to \"ada@x\""]"#, "ada@x", "ada@x"],
             [#"["to\nada@x","C:\\new@x"]"#, "ada@x new@x", "ada@x new@x"],
             [
                 "[\n\"\\u00eb@x\",\n\"b@x\",\n\"c\\u0040x\"]", #"\u00eb@x b@x c\u0040x"#,

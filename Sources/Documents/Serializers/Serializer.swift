@@ -16,6 +16,20 @@ package enum Serializer: Hashable, Sendable {
         unsafe SerializedLayout(of: bytes) != nil
     }
 
+    /// The words that `transcode` writes of its own, apart from hexadecimal digits and base64.
+    package static let generatedWords = ["null", "true", "false", "NaN", "Infinity", "Circular"]
+
+    /// Returns whether `bytes` may be serialised, in a format that stores its strings unchanged.
+    package static func hasVerbatimStrings(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        guard let layout = unsafe SerializedLayout(of: bytes) else { return false }
+        switch layout.format {
+        case .messagePack, .php, .igbinary, .marshal: return true
+        case .pickle:
+            return (3...5).contains { unsafe bytes[layout.start...].starts(with: [0x80, $0]) }
+        case .json: return false
+        }
+    }
+
     /// Converts one complete value, which may follow a cache library's header, to at most `limit`
     /// bytes of JSON. The caller removes compression and base64.
     ///

@@ -57,6 +57,23 @@ struct Base64Run {
         return nil
     }
 
+    /// Returns whether `test` accepts the content of every possible run, in all four alignments.
+    static func allReadings(
+        of bytes: UnsafeRawBufferPointer, satisfy test: (UnsafeRawBufferPointer) -> Bool
+    ) -> Bool {
+        var offset = 0
+        while let range = unsafe candidate(in: bytes, from: offset, minInlineLength) {
+            let first = unsafe start(before: range.lowerBound, from: offset, in: bytes)
+            offset = range.upperBound
+            for start in first..<first + 4 {
+                let (content, run) = unsafe Base64Run(start: start).decode(in: bytes)
+                guard unsafe content.withUnsafeBytes(test) else { return false }
+                offset = max(offset, run.upperBound)
+            }
+        }
+        return true
+    }
+
     /// Returns the next `minLength` or more consecutive characters that have letters of both cases,
     /// which rules out hexadecimal numbers and most paths. `minLength` must be at least 16.
     static func candidate(in bytes: UnsafeRawBufferPointer, from offset: Int, _ minLength: Int)
@@ -188,6 +205,7 @@ struct Base64Run {
     /// Returns the decoded bytes and the range of the run, which includes its padding.
     func decode(in bytes: UnsafeRawBufferPointer) -> (content: [UInt8], range: Range<Int>) {
         var content: [UInt8] = []
+        content.reserveCapacity(64)
         var end = unsafe read(bytes) {
             content.append($0)
             return true

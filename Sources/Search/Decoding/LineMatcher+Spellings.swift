@@ -110,16 +110,14 @@ extension LineMatcher {
     /// Returns whether a matching line must be unescaped for its matches. Ranges in the original do
     /// not justify that for the escapes of most log records: quotes, and a string's last line feed.
     private mutating func escapesMoveMatches(in line: UnsafeRawBufferPointer) -> Bool {
-        guard showsOriginals else { return true }
-        var start = 0
-        while let escape = unsafe firstEscape(in: line, from: start) {
+        var (start, hasEscape) = (0, !showsOriginals)
+        while !hasEscape, let escape = unsafe firstEscape(in: line, from: start) {
             let rest = unsafe line.part(escape + 1..<line.count)
-            if unsafe rest[0] != UInt8(ascii: "\""), unsafe !rest.starts(with: #"n""#.utf8) {
-                return true
-            }
+            hasEscape = unsafe rest[0] != UInt8(ascii: "\"") && !rest.starts(with: #"n""#.utf8)
             start = escape + 2
         }
-        return false
+        guard hasEscape, let prefilter, let alphabet = finder.alphabet else { return hasEscape }
+        return unsafe alphabet.hasEscape(near: prefilter, in: line)
     }
 
     /// Returns the spelling from which a line's matches are taken, or nil for the line itself.

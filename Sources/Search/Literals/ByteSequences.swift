@@ -50,6 +50,13 @@ struct ByteSequences: Equatable, Sendable {
         return product.sequences.allSatisfy { $0.count <= Prefilter.maxLength } ? product : nil
     }
 
+    /// Replaces each sequence with a part of it. Returns nil if `part` does so for any.
+    func narrowed(to part: ([ByteSet]) -> [ByteSet]?) -> ByteSequences? {
+        var result = self
+        result.sequences = sequences.compactMap(part)
+        return result.sequences.count == sequences.count ? result : nil
+    }
+
     private mutating func addExceptions(_ sets: [ByteSet]) {
         guard !sets.isEmpty else { return }
         exceptions = exceptions.isEmpty ? sets : zip(exceptions, sets).map { $0.union($1) }

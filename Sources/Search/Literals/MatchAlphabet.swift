@@ -22,6 +22,24 @@ struct MatchAlphabet: Sendable {
         }
     }
 
+    /// Returns false if removing the JSON escapes of a line cannot change any of its matches,
+    /// because no escape makes a candidate or touches the context of one.
+    func hasEscape(near prefilter: Prefilter, in line: UnsafeRawBufferPointer) -> Bool {
+        let (backslash, quote) = (UInt8(ascii: "\\"), UInt8(ascii: "\""))
+        let endsAtQuotes = !members.contains(backslash) && !members.contains(quote)
+        var next = 0
+        while let offset = unsafe prefilter.first(in: line, from: next, to: line.count) {
+            let range = unsafe context(of: offset, in: line, 0..<line.count)
+            // The context may begin with the last of an escape's six bytes.
+            for index in max(0, range.lowerBound - 5)..<min(range.upperBound, line.count - 1)
+            where unsafe line[index] == backslash {
+                guard endsAtQuotes, unsafe line[index + 1] == quote else { return true }
+            }
+            next = range.upperBound
+        }
+        return unsafe prefilter.hasAcceptedEscape(line)
+    }
+
     /// Returns the run of members around the one at `offset`, and the line's next byte on each
     /// side. Searched as a line, that range has the same non-empty matches as it has in place.
     func context(of offset: Int, in text: UnsafeRawBufferPointer, _ lines: Range<Int>) -> Range<Int>

@@ -84,7 +84,7 @@ import CTeddy
     /// Returns whether a JSON escape may stand for a byte of a sequence. Every backslash counts as
     /// the start of one, which covers JSON within a JSON string.
     @inline(never)
-    private func hasAcceptedEscape(_ text: UnsafeRawBufferPointer) -> Bool {
+    func hasAcceptedEscape(_ text: UnsafeRawBufferPointer) -> Bool {
         var index = unsafe text.first(of: 0x5c, from: 0, to: text.count)
         while index + 1 < text.count {
             let scalar = unsafe JSONEscapes.escape(in: text, at: index)?.scalar
