@@ -104,7 +104,10 @@ struct QuorumGrepChecker {
         func fault(_ truth: String) -> String {
             "delivered \(change.kind) \(key) \(version), \(truth)"
         }
-        guard writes[key]?.isEmpty == false else { return fault("but the key was never written") }
+        // The fence of a command that was not applied rewrites a missing key as a tombstone.
+        guard let calls = writes[key], !calls.isEmpty || change.kind == .delete else {
+            return fault("but the key was never written")
+        }
         if deletes[key]?.contains(version) == true {
             return change.kind == .delete ? nil : fault("which is a delete")
         }
