@@ -318,6 +318,7 @@ struct DocumentTests {
             [#"{"to":"zo\u00eb.m@x"}"#, #"zo\u00eb.m@x"#, "zoë.m@x"],
             [#"{"log":"{\"to\":\"zo\\u00eb@x\"}"}"#, #"zo\\u00eb@x"#, "zoë@x"],
             [#"["Zo\u00eb","to \"ada@x\""]"#, "ada@x", "ada@x"],
+            [#"["to\tada@x \u003cbo@x"]"#, "ada@x bo@x", "ada@x bo@x"],
             [#"["to\nada@x","C:\\new@x"]"#, "ada@x new@x", "ada@x new@x"],
             [
                 "[\n\"\\u00eb@x\",\n\"b@x\",\n\"c\\u0040x\"]", #"\u00eb@x b@x c\u0040x"#,

@@ -58,7 +58,9 @@ extension LineMatcher {
         }
         while next < text.count, !finder.isStopped {
             if expansions.isEmpty {
-                guard let escape = unsafe firstEscape(in: text, from: next) else { break }
+                guard let escape = unsafe firstEscape(in: text, from: next, isMatch: true) else {
+                    break
+                }
                 next = unsafe text.lineStart(of: escape, from: next)
             }
             let range = unsafe next..<text.lineFeed(from: next, to: text.count)
@@ -111,7 +113,7 @@ extension LineMatcher {
     /// not justify that for the escapes of most log records: quotes, and a string's last line feed.
     private mutating func escapesMoveMatches(in line: UnsafeRawBufferPointer) -> Bool {
         var (start, hasEscape) = (0, !showsOriginals)
-        while !hasEscape, let escape = unsafe firstEscape(in: line, from: start) {
+        while !hasEscape, let escape = unsafe firstEscape(in: line, from: start, isMatch: true) {
             let rest = unsafe line.part(escape + 1..<line.count)
             hasEscape = unsafe rest[0] != UInt8(ascii: "\"") && !rest.starts(with: #"n""#.utf8)
             start = escape + 2
@@ -155,7 +157,7 @@ extension LineMatcher {
     private mutating func unescapedMatch(_ line: UnsafeRawBufferPointer, isMatch: Bool)
         -> DecodedText?
     {
-        guard unsafe firstEscape(in: line, from: 0) != nil,
+        guard unsafe firstEscape(in: line, from: 0, isMatch: isMatch) != nil,
             let once = unsafe JSONEscapes.unescaped(line)
         else { return nil }
         var match = unsafe once.withUnsafeBytes { unsafe hasMatchingLine($0) } ? once : nil
@@ -178,9 +180,26 @@ extension LineMatcher {
         return text
     }
 
-    private mutating func firstEscape(in text: UnsafeRawBufferPointer, from start: Int) -> Int? {
-        let escapes = finder.significantEscapes
-        return unsafe JSONEscapes.first(in: text, from: start, where: escapes.contains)
+    /// Returns the next escape that may hide a match, or become part of one if the text matches.
+    private mutating func firstEscape(
+        in text: UnsafeRawBufferPointer, from start: Int, isMatch: Bool
+    ) -> Int? {
+        let (escapes, checksLetters) = (finder.significantEscapes, isMatch && needsMatches)
+        var next = start
+        while let offset = unsafe JSONEscapes.first(
+            in: text, from: next,
+            where: { scalar, last in
+                escapes.contains(scalar, last) || checksLetters && scalar != last
+            }), let (scalar, end) = unsafe JSONEscapes.escape(in: text, at: offset)
+        {
+            // Most log records end with a line feed, which does not justify a search for ranges.
+            let endsRecord = unsafe scalar == 10 && text[end...].first == UInt8(ascii: "\"")
+            if unsafe !endsRecord || !showsOriginals || escapes.contains(scalar, text[end - 1]) {
+                return offset
+            }
+            next = end
+        }
+        return nil
     }
 
     mutating func hasMatchingLine(_ text: UnsafeRawBufferPointer) -> Bool {
