@@ -144,7 +144,7 @@ struct RESPGrepTests {
             ("GREP a TYPE xml", "type is 'xml', it must be bytes, text or json"),
             ("GREP a DB 1", "use SELECT"), ("GREP a CURSOR b", "cursor is corrupt"),
             ("GREP a CURSOR", "cursor requires a value"),
-            ("GREP a JSONPATH x", "a JSON path begins with $"),
+            ("GREP a JSONPATH x", "expected a path such as $.status"),
             ("GREP a JSONPATH $.a=='x JSONPATH $.b'", "expected =="),
             ("GREP a CONSISTENCY all", "consistency is 'all', it must be one or quorum"),
             ("GREP a ATLEAST k", "atleast requires a key and a version"),

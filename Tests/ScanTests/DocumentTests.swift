@@ -225,7 +225,7 @@ struct DocumentTests {
                 ruledOut += 1
             }
         }
-        #expect(ruledOut > 1000)
+        #expect(ruledOut > 10 * samples.count)
     }
 
     @Test("a pattern finds the encoded strings of a serialized value")

@@ -85,10 +85,14 @@ extension ModelCluster {
         }
         for value in values {
             let read = try mcp("read", ["key": value.key, "first_line": 2, "last_line": 2])
+            // A hash is read as a JSON object, in which a backslash is escaped.
+            let backslash = value.kind.type == .hash ? #"\\"# : #"\"#
+            let labels = value.elements.map {
+                ModelValue.label($0).replacing(#"\"#, with: backslash)
+            }
             let isExpected =
                 if value.exists, value.kind.type != .string {
-                    value.elements.count { read?.content?.contains(ModelValue.label($0)) == true }
-                        == 1
+                    labels.count { read?.content?.contains($0) == true } == 1
                 } else {
                     read?.content == (value.exists ? value.lines([value.elements[1]]) : nil)
                 }
