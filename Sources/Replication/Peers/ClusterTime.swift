@@ -174,6 +174,10 @@ package struct ClusterTime: Sendable {
             if !isKnown || !Self.agree(common, offset) { adopt(common) }
         } else if !isKnown, recent.count + 1 > members / 2, members > 1 {
             let sorted = (recent.map(\.wall) + [localOffset]).sorted()
+            // Either of two distant clocks may be the wrong one, so wait for a third to decide.
+            let gap = Duration(wholeNanoseconds: sorted[1].subtractingSaturated(sorted[0]))
+            let isTied = sorted.count == 2 && members > 2 && gap > VersionClock.tolerance * 2
+            guard !isTied || now - startedAt >= Self.confirmationPeriod else { return }
             adopt(sorted[(sorted.count - 1) / 2])
         } else if !isKnown, now - startedAt >= Self.confirmationPeriod {
             // Too few peers have replied, so fall back to the local clock.

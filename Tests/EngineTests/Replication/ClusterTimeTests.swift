@@ -151,6 +151,18 @@ struct ClusterTimeTests {
         }
     }
 
+    @Test("two distant clocks wait ten seconds for the third member", arguments: [true, false])
+    func tie(thirdReplies: Bool) {
+        var member = Member(others: [.seconds(-3600)])
+        member.time.members = 3
+        member.pass(8)
+        #expect(!member.time.isKnown)
+        if thirdReplies { member.others.append(.zero) }
+        member.pass(2)
+        #expect(member.time.isKnown)
+        #expect(member.error() == .seconds(thirdReplies ? 0 : -3600))
+    }
+
     @Test("a single node accepts a clock step after one minute")
     func alone() {
         var member = Member(others: [])
