@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 
 /// Compares the followers with the cluster after the faults.
@@ -78,6 +79,14 @@ extension Simulator {
             guard let (newest, process) = records.max(by: { $0.view.version < $1.view.version }),
                 newest.version == write.version
             else { continue }
+            // An owner that was left out of a purge keeps a value that the others deleted (T5).
+            let partition = Partition(of: key)
+            let isPurged = processes.contains { other in
+                other.node.store.find(key) == nil
+                    && other.node.topology?.owners(of: partition).contains(other.node.id) == true
+                    && other.node.replica.purgeHorizon(of: partition) >= write.version.clock
+            }
+            if isPurged { continue }
             let isLasting = !newest.isTombstone && newest.expiry == nil && !checker.allowsEviction
             guard
                 beganAfterStart(write, of: follower)
