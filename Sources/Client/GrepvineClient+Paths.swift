@@ -98,7 +98,8 @@ extension Client {
     ) async throws -> GrepvineVersion {
         let (reply, version) = try await run(name, key, path, [json], as: .update, timeout)
         guard reply == .ok else {
-            throw Failure(.badRequest, "the parent of \(path) is no object; nothing was written")
+            throw Failure(
+                .badRequest, "the parent of \(path) is not an object; nothing was written")
         }
         return version
     }

@@ -86,13 +86,14 @@ extension Setting {
             "Search only documents in which a line also matches this pattern; may be repeated."),
         matching(
             "not", .repeated(.text("PATTERN")),
-            "Search only documents in which no line matches this pattern; may be repeated."),
+            "Search only documents in which no line matches this pattern; may be repeated."
+                + " Each element of a list, set, sorted set or stream is one document."),
         matching(
             "json-path", .repeated(.text("PATH")),
-            "Search only JSON documents in which this path exists or this comparison"
-                + " holds, such as '$.user.name' or '$.items[*].price > 10'. If given several"
-                + " times, all must hold. A filter may use &&, ||, !, parentheses and"
-                + " search(PATH, 'REGEX')."),
+            "Search only documents in which this path (RFC 9535) exists or this comparison"
+                + " holds, such as '$.user.name' or '$.items[*].price > 10'. JSON, hashes, stream"
+                + " entries and serialized values are documents. If given several times, all must"
+                + " hold. A filter may use &&, ||, !, parentheses and search(PATH, 'REGEX')."),
         matching(
             "raw", .toggle, "Search only the stored bytes of values, without decoding."),
         matching("keys", .toggle, "Search key names instead of values, and print the keys."),
