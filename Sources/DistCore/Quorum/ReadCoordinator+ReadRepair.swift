@@ -135,7 +135,13 @@ extension ReadCoordinator {
         let shortage = needed - holders - pending
         guard shortage > 0 else { return .wait }
         let next = voters.indices.filter { replicas[$0].canRepair(version) }
-        guard next.count >= shortage else { return finish(.failed(quorumFailure(.unavailable))) }
+        guard next.count >= shortage else {
+            // A version below a replica's purge horizon reaches it when the owners reconcile (rule
+            // T3). The caller starts again after a conflict.
+            let reconciling = voters.count { $0.repairState == .failed && $0.tooOld == version }
+            let canRetry = next.count + reconciling >= shortage
+            return finish(.failed(quorumFailure(canRetry ? .conflict : .unavailable)))
+        }
         return startRepair(reply, to: Array(next.prefix(shortage)))
     }
 

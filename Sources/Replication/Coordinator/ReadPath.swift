@@ -306,7 +306,7 @@ package struct ReadPath: ~Copyable {
     ) {
         var failure: Response?
         if case .failed(let quorumFailure) = outcome {
-            // The key is still locked, and the replicas have already made the read wait.
+            // The key is still locked, or its owners are reconciling.
             if quorumFailure.code == .conflict, read.waitsForPromises, !read.isOverdue(context) {
                 return restart(read, &context, &replica)
             }
