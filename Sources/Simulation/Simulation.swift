@@ -2,12 +2,10 @@ import GrepvineDistCore
 import GrepvineEngine
 package import GrepvineReplication
 
-/// Options for a simulation run. Only `revision`, `recordsSpans`, which splits batch frames, and
+/// Options for a simulation run. Only `recordsSpans`, which splits batch frames, and
 /// `plantedBug`, a deliberate bug that the checks should catch, change what happens for a seed.
 package struct SimulationOptions: Sendable {
     package var plantedBug: NodeConfiguration.PlantedBug?
-    /// The revision of the mapping from seeds to plans.
-    package var revision = SimulationPlan.latestRevision
     /// Whether to record a readable log of the run.
     package var keepsTrace = false
     /// Whether the nodes trace all requests of Redis and direct clients, and their background work.
@@ -51,7 +49,7 @@ package enum Simulation {
     package static func run(
         seed: UInt64, options: SimulationOptions = SimulationOptions()
     ) -> SimulationReport {
-        let plan = SimulationPlan(seed: seed, revision: options.revision)
+        let plan = SimulationPlan(seed: seed)
         let simulator = Simulator(plan, options: options)
         simulator.runAll()
         var faults: [String: Int] = [:]

@@ -10,8 +10,7 @@ struct UsageError: Error {
 struct Arguments: Sendable {
     static let usage = """
         usage: grepvine-sim [--seed N | --seeds A..B] [--jobs N] [--planted-bug NAME] [--verbose]
-                            [--revision N] [--topology-changes] [--followers] [--spans]
-                            [--power-failures]
+                            [--topology-changes] [--followers] [--spans] [--power-failures]
                grepvine-sim explore [--seeds A..B | --replay] [--jobs N] [--help]
                grepvine-sim membership EXPERIMENT [--nodes N,…] [--seeds A..B] [--jobs N]
                grepvine-sim reconcile [--entries N] [--differences N,…]
@@ -21,7 +20,6 @@ struct Arguments: Sendable {
     /// Number of simulations to run in parallel.
     private(set) var jobs = 2
     private(set) var plantedBug: NodeConfiguration.PlantedBug?
-    private(set) var revision = SimulationPlan.latestRevision
     /// Whether to skip the seeds whose plans do not change the topology.
     private(set) var requiresTopologyChanges = false
     /// Whether to skip the seeds whose plans have no followers.
@@ -39,7 +37,6 @@ struct Arguments: Sendable {
             case "--seed", "--seeds": seeds = try Self.seeds(Self.value(of: argument, &arguments))
             case "--jobs": jobs = try Self.count(Self.value(of: argument, &arguments))
             case "--planted-bug": plantedBug = try Self.bug(Self.value(of: argument, &arguments))
-            case "--revision": revision = try Self.revision(Self.value(of: argument, &arguments))
             case "--topology-changes": requiresTopologyChanges = true
             case "--followers": requiresFollowers = true
             case "--power-failures": requiresPowerFailures = true
@@ -53,7 +50,7 @@ struct Arguments: Sendable {
 
     /// Whether the options ask for a run of this seed.
     func selects(_ seed: UInt64) -> Bool {
-        let plan = SimulationPlan(seed: seed, revision: revision)
+        let plan = SimulationPlan(seed: seed)
         return (plan.topologyScript != nil || !requiresTopologyChanges)
             && (plan.hasFollowers || !requiresFollowers)
             && (plan.losesUnsyncedWrites || !requiresPowerFailures)
@@ -100,14 +97,6 @@ struct Arguments: Sendable {
         return numbers
     }
 
-    private static func revision(_ text: String) throws(UsageError) -> Int {
-        let latest = SimulationPlan.latestRevision
-        guard let revision = Int(text), (1...latest).contains(revision) else {
-            throw UsageError(text: "invalid revision '\(text)': expected 1 to \(latest)")
-        }
-        return revision
-    }
-
     static func bug(_ text: String) throws(UsageError) -> NodeConfiguration.PlantedBug {
         if let bug = NodeConfiguration.PlantedBug(rawValue: text) { return bug }
         let names = NodeConfiguration.PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")
@@ -125,7 +114,6 @@ struct Arguments: Sendable {
               --seeds A..B        run a range of seeds (default: 1..200)
               --jobs N            number of seeds to run in parallel (default: 2)
               --planted-bug NAME  enable a deliberate bug to verify that the checkers find it
-              --revision N        derive plans from seeds as this older revision did
               --topology-changes  run only the seeds in which the topology changes
               --followers         run only the seeds in which clients follow changes
               --power-failures    run only the seeds that lose unsynced writes

@@ -24,7 +24,6 @@ struct SimulationRunner {
     private func options(keepsTrace: Bool) -> SimulationOptions {
         var options = SimulationOptions()
         options.plantedBug = arguments.plantedBug
-        options.revision = arguments.revision
         options.recordsSpans = arguments.recordsSpans
         options.keepsTrace = keepsTrace
         return options
@@ -86,10 +85,8 @@ struct SimulationRunner {
 
     private func replayCommand(_ seed: UInt64) -> String {
         let bug = arguments.plantedBug.map { " --planted-bug \($0.rawValue)" } ?? ""
-        let isLatest = arguments.revision == SimulationPlan.latestRevision
-        let revision = isLatest ? "" : " --revision \(arguments.revision)"
         let spans = arguments.recordsSpans ? " --spans" : ""
-        return "grepvine-sim --seed \(seed)\(revision)\(bug)\(spans)"
+        return "grepvine-sim --seed \(seed)\(bug)\(spans)"
     }
 
     private func summarize() {

@@ -68,9 +68,4 @@ struct CompressionSeedTests {
         let violations = simulator.checker.violations + simulator.violations
         #expect(violations.isEmpty != hasBug, "\(violations.prefix(3))")
     }
-
-    @Test("plans of earlier revisions have no compression")
-    func earlierRevisions() {
-        #expect(!(1...50).contains { SimulationPlan(seed: $0, revision: 11).hasCompression })
-    }
 }

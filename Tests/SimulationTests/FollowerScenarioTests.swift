@@ -104,9 +104,4 @@ struct FollowerScenarioTests {
         }
         #expect(found != nil)
     }
-
-    @Test("plans of earlier revisions have no followers")
-    func earlierRevisions() {
-        #expect(!(1...50).contains { SimulationPlan(seed: $0, revision: 7).hasFollowers })
-    }
 }

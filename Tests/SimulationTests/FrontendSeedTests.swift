@@ -24,13 +24,13 @@ struct FrontendSeedTests {
         return report
     }
 
-    /// Whether a planted bug causes a violation that contains `text`, in one of 20 suitable runs.
+    /// Whether a planted bug causes a violation that contains `text`, in one of 100 suitable runs.
     private static func finds(
-        _ bug: NodeConfiguration.PlantedBug, _ text: String, revision: Int = 4,
+        _ bug: NodeConfiguration.PlantedBug, _ text: String,
         where isSuitable: (SimulationPlan) -> Bool
     ) -> Bool {
         var options = SimulationOptions()
-        (options.plantedBug, options.revision) = (bug, revision)
+        options.plantedBug = bug
         return seeds(100, where: isSuitable).contains { seed in
             Simulation.run(seed: seed, options: options).violations.contains { $0.contains(text) }
         }
@@ -87,15 +87,6 @@ struct FrontendSeedTests {
         #expect(missing == [])
     }
 
-    @Test("plans of the first revision have none of the later ingredients")
-    func firstRevision() {
-        for seed in 1...200 as ClosedRange<UInt64> {
-            let plan = SimulationPlan(seed: seed, revision: 1)
-            #expect(!plan.hasRedisClients && !plan.hasDirectClients && !plan.hasFailedSyncs)
-            #expect(plan.allowsFastPath && plan.fullMemory == nil)
-        }
-    }
-
     @Test("the simulator detects a full node that writes a transaction key by key")
     func findsUnbatchedTransactions() {
         #expect(
@@ -113,7 +104,7 @@ struct FrontendSeedTests {
     @Test("the simulator detects a FLUSHDB that lists the keys on one owner (C8)")
     func findsSingleOwnerListings() {
         #expect(
-            Self.finds(.singleOwnerListings, "survived FLUSHDB", revision: 9) {
+            Self.finds(.singleOwnerListings, "survived FLUSHDB") {
                 $0.flushesDatabases && $0.nodes >= 3
             })
     }

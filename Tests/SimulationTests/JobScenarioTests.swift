@@ -12,11 +12,12 @@ import Testing
 @Suite("Jobs in a simulated cluster", .long)
 struct JobScenarioTests {
     /// Plans with data directories, at least three founders, a spare machine and enough memory.
+    /// The tests look for text in the stored bytes, so values must not be compressed.
     private static let seeds = Array(
         (UInt64(0)...).lazy.filter {
-            let plan = SimulationPlan(seed: $0, revision: 4)
+            let plan = SimulationPlan(seed: $0)
             return plan.isPersistent && plan.nodes >= 3 && plan.machineCount > plan.nodes
-                && (plan.evictingMemory ?? plan.fullMemory ?? plan.spillingMemory) == nil
+                && plan.memoryLimit == nil && !plan.hasCompression
         }.prefix(2))
 
     @Test(
@@ -91,7 +92,7 @@ private final class JobScenario {
     let simulator: Simulator
 
     init(seed: UInt64) throws {
-        simulator = Simulator(SimulationPlan(seed: seed, revision: 4), options: SimulationOptions())
+        simulator = Simulator(SimulationPlan(seed: seed), options: SimulationOptions())
         simulator.areFaultsEnabled = false
         for machine in simulator.machines {
             machine.setClock(ahead: .milliseconds(machine.index % 3 * 100))

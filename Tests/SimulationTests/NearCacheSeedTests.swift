@@ -44,9 +44,4 @@ struct NearCacheSeedTests {
         }
         #expect(found != nil)
     }
-
-    @Test("plans of earlier revisions have no near caches")
-    func earlierRevisions() {
-        #expect(!Self.seeds.contains { SimulationPlan(seed: $0, revision: 6).hasNearCaches })
-    }
 }

@@ -40,11 +40,5 @@ struct QuorumGrepSeedTests {
             return report.coverage["final grep with unreadable values"] != nil
         }
         #expect(hasCounted)
-        #expect(!seeds.contains { SimulationPlan(seed: $0, revision: 9).hasEncodedValues })
-    }
-
-    @Test("plans of earlier revisions have no greps at QUORUM")
-    func earlierRevisions() {
-        #expect(!Self.seeds.contains { SimulationPlan(seed: $0, revision: 4).hasQuorumGreps })
     }
 }

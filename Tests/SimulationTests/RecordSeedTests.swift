@@ -18,14 +18,13 @@ struct RecordSeedTests {
             #expect(report.coverage["complete \(kind) at ONE"] != nil)
             #expect(report.coverage["complete \(kind) at QUORUM"] != nil)
         }
-        #expect(!SimulationPlan(seed: seed, revision: 12).hasRecords)
     }
 
     @Test("order and time bounds hold for segments that were loaded from the log")
     func restart() throws {
         let padding = String(repeating: ".", count: 16_000)
         let keys = (0..<40).map { "doc/\($0 * 7 % 40)" }
-        try #require(SimulationPlan(seed: 12, revision: 1).isPersistent)
+        try #require(SimulationPlan(basicSeed: 12).isPersistent)
         let cluster = try SimulatedGrepCluster(
             seed: 12, keys.map { ($0, Array("needle \($0)\n\(padding)".utf8)) })
         for index in 0..<3 {

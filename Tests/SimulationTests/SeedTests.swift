@@ -17,28 +17,18 @@ struct SeedTests {
     @Test(
         "all invariants hold for every seed that once failed", .long,
         arguments: Self.regressionSeeds)
-    func regressions(_ seed: UInt64, revision: Int) {
+    func regressions(_ seed: UInt64) {
         #expect(
-            Self.run(seed, revision: revision).violations == [],
-            "replay: grepvine-sim --seed \(seed) --revision \(revision)")
+            Simulation.run(seed: seed).violations == [],
+            "replay: grepvine-sim --seed \(seed)")
     }
 
-    private static func run(_ seed: UInt64, revision: Int) -> SimulationReport {
-        var options = SimulationOptions()
-        options.revision = revision
-        return Simulation.run(seed: seed, options: options)
-    }
-
-    /// The seeds in `seeds.txt` with their revisions: the first two numbers of each line.
-    private static let regressionSeeds: [(UInt64, Int)] = {
+    /// The seeds in `seeds.txt`: the first word of each line.
+    private static let regressionSeeds: [UInt64] = {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .appendingPathComponent("seeds.txt")
         let text = (try? String(contentsOf: file, encoding: .utf8)) ?? ""
-        return text.split(separator: "\n").compactMap { line in
-            let words = line.split(separator: " ")
-            guard let seed = UInt64(words[0]), let revision = Int(words[1]) else { return nil }
-            return (seed, revision)
-        }
+        return text.split(separator: "\n").compactMap { UInt64($0.prefix(while: \.isNumber)) }
     }()
 
     @Test("the list of regression seeds is loaded", .long)
@@ -83,15 +73,15 @@ struct SeedTests {
 
     @Test("multi-key transactions stay atomic when nodes crash (C5)", .long)
     func transactions() {
-        let report = Self.run(6, revision: 1)
-        #expect(report.violations == [], "replay: grepvine-sim --seed 6 --revision 1")
+        let report = Simulation.run(seed: 6)
+        #expect(report.violations == [], "replay: grepvine-sim --seed 6")
         #expect(report.transfers > 20 && report.faults["crash", default: 0] > 0)
         #expect(report.jobs > 50)
     }
 
     @Test("transactions that commit in groups stay serializable under faults", .long)
     func groupedTransactions() {
-        let reports = ([6, 12, 18] as [UInt64]).map { Self.run($0, revision: 6) }
+        let reports = ([6, 12, 18] as [UInt64]).map { Simulation.run(seed: $0) }
         #expect(reports.flatMap(\.violations) == [])
         #expect(reports.contains { $0.coverage["grouped transaction"] != nil })
     }
@@ -111,8 +101,8 @@ struct SeedTests {
     @Test("acknowledged writes survive a crash of all nodes at any time (D1, D2)", .long)
     func blackouts() {
         for seed in [7, 10] as [UInt64] {
-            let report = Self.run(seed, revision: 1)
-            #expect(report.violations == [], "replay: grepvine-sim --seed \(seed) --revision 1")
+            let report = Simulation.run(seed: seed)
+            #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
             #expect(report.faults["blackout", default: 0] > 0)
         }
     }
@@ -141,7 +131,7 @@ struct SeedTests {
 
     @Test("a run with little memory evicts values (E1)", .long)
     func evictionsHappen() {
-        #expect(Self.run(7, revision: 1).faults["evicted value", default: 0] > 0)
+        #expect(Simulation.run(seed: 7).faults["evicted value", default: 0] > 0)
     }
 
     @Test(

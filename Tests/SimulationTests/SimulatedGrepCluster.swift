@@ -13,7 +13,7 @@ final class SimulatedGrepCluster {
     private let simulator: Simulator
 
     init(seed: UInt64, _ documents: [(String, [UInt8])]) throws {
-        simulator = Simulator(SimulationPlan(seed: seed, revision: 1), options: SimulationOptions())
+        simulator = Simulator(SimulationPlan(basicSeed: seed), options: SimulationOptions())
         simulator.areFaultsEnabled = false
         for machine in simulator.machines {
             machine.setClock(ahead: .zero)

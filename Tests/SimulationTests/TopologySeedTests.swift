@@ -69,13 +69,6 @@ struct TopologySeedTests {
             })
     }
 
-    @Test("plans of earlier revisions keep their topology", arguments: 1...3)
-    func earlierRevisions(_ revision: Int) {
-        for seed in 1...200 as ClosedRange<UInt64> {
-            #expect(SimulationPlan(seed: seed, revision: revision).topologyScript == nil)
-        }
-    }
-
     @Test(
         "the simulator detects each planted bug in the moves of partitions",
         arguments: [
@@ -84,7 +77,7 @@ struct TopologySeedTests {
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         var options = SimulationOptions()
-        (options.plantedBug, options.revision) = (bug, 4)
+        options.plantedBug = bug
         // Any change of the protocol alters the runs, so other seeds follow the one that is known.
         let seeds = [known] + Self.seeds(300) { _, _ in true }
         #expect(seeds.contains { !Simulation.run(seed: $0, options: options).violations.isEmpty })

@@ -70,8 +70,6 @@ package struct SimulationPlan: Sendable {
     package private(set) var isSynced: Bool
     /// Whether extra clients run the transaction, queue and lease workloads, as in one run in six.
     package private(set) var hasLedger: Bool
-    /// Whether those clients also send several transactions at once, which then commit in groups.
-    private(set) var hasTransactionBursts = false
     package private(set) var hotKeys: Int
     package var coldKeys: Int
     /// Maximum pause between two operations of a client.
@@ -105,8 +103,6 @@ package struct SimulationPlan: Sendable {
     package private(set) var flushesDatabases = false
     /// The changes of the topology that an operator makes, as in one run in three.
     package private(set) var topologyScript: TopologyScript?
-    /// Whether no clock is corrupted after a blackout while the other clocks could not outvote it.
-    private(set) var sparesClocksAfterBlackout = false
     /// Whether clients also grep at QUORUM, as in one run in two.
     package private(set) var hasQuorumGreps = false
     /// Whether most values are encoded, as in a fifth of the runs without a memory limit.
@@ -144,11 +140,34 @@ package struct SimulationPlan: Sendable {
     /// The number of machines, including those that start later.
     var machineCount: Int { nodes + (topologyScript?.spares ?? 0) }
 
-    /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
-    /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 14
+    /// Creates the plan of a seed. Each ingredient has its own random generator, so that a new one
+    /// changes only the runs that have it. An ingredient may depend on those before it.
+    package init(seed: UInt64) {
+        self.init(basicSeed: seed)
+        addClientsAndFailedSyncs(seed: seed)
+        if hasRedisClients { addCollectionRaces(seed: seed) }
+        addTopologyChanges(seed: seed)
+        addQuorumGreps(seed: seed)
+        addNearCaches(seed: seed)
+        addFollowers(seed: seed)
+        addRemovals(seed: seed)
+        addScarceResources(seed: seed)
+        addUnsyncedLoss(seed: seed)
+        addDatabaseFlushes(seed: seed)
+        addClockRewinds(seed: seed)
+        addVolatileEviction(seed: seed)
+        hasEncodedValues = seed % 5 == 2 && memoryLimit == nil
+        hasRandomSlices = true
+        addStalledClients(seed: seed)
+        addCompression(seed: seed)
+        let keepsRecords = !formsUnderFaults && evictingMemory == nil && fullMemory == nil
+        hasRecords = (2...4).contains(seed % 7) && keepsRecords
+        hasSearchWorkers = self.seed % 2 == 0
+    }
 
-    package init(seed: UInt64, revision: Int = Self.latestRevision) {
+    /// Creates a plan with only a fixed cluster, plain clients and faults, on which random and
+    /// scripted runs build.
+    package init(basicSeed seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         isEncrypted = seed % 3 == 1
         hasLedger = seed % 6 == 0
@@ -181,27 +200,6 @@ package struct SimulationPlan: Sendable {
         faultPhaseDuration = .milliseconds(Int64.random(in: 5_000...12_000, using: &random))
         operationTimeout = .milliseconds(Int64.random(in: 800...2_500, using: &random))
         retry = .milliseconds(Int64.random(in: 60...400, using: &random))
-        if revision >= 2 { applyRevision2(seed: seed) }
-        if revision >= 3, hasRedisClients { applyRevision3(seed: seed) }
-        if revision >= 4 { applyRevision4(seed: seed) }
-        if revision >= 5 { applyRevision5(seed: seed) }
-        hasTransactionBursts = revision >= 6 && hasLedger
-        if revision >= 7 { applyRevision7(seed: seed) }
-        if revision >= 8 { applyRevision8(seed: seed) }
-        guard revision >= 9 else { return }
-        addRemovals(seed: seed)
-        addScarceResources(seed: seed)
-        addUnsyncedLoss(seed: seed)
-        addDatabaseFlushes(seed: seed)
-        addClockRewinds(seed: seed)
-        if revision >= 12 { addVolatileEviction(seed: seed) }
-        hasEncodedValues = revision >= 10 && seed % 5 == 2 && memoryLimit == nil
-        hasRandomSlices = revision >= 11
-        if revision >= 11 { addStalledClients(seed: seed) }
-        if revision >= 12 { addCompression(seed: seed) }
-        let keepsRecords = !formsUnderFaults && evictingMemory == nil && fullMemory == nil
-        hasRecords = revision >= 13 && (2...4).contains(seed % 7) && keepsRecords
-        hasSearchWorkers = revision >= 14 && self.seed % 2 == 0
     }
 
     /// Adds compression, except with full memory, which compressed ballast would never fill.
@@ -283,29 +281,26 @@ package struct SimulationPlan: Sendable {
         add(script, &random)
     }
 
-    /// Adds followers.
-    private mutating func applyRevision8(seed: UInt64) {
+    private mutating func addFollowers(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 8 << 56)
         hasFollowers = random.oneIn(3)
         if hasFollowers, random.oneIn(4) { journalMemory = random.pick([2 << 10, 16 << 10]) }
     }
 
     /// Adds near caches, except beside Redis clients, which leave too few other clients.
-    private mutating func applyRevision7(seed: UInt64) {
+    private mutating func addNearCaches(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 7 << 56)
         hasNearCaches = !hasRedisClients && random.oneIn(3)
     }
 
-    /// Adds greps at QUORUM.
-    private mutating func applyRevision5(seed: UInt64) {
+    private mutating func addQuorumGreps(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 5 << 56)
         hasQuorumGreps = random.oneIn(2)
     }
 
     /// Adds changes of the topology, except to nodes whose memory is too full to receive
     /// partitions. These runs are longer, so they have fewer machines and slower clients.
-    private mutating func applyRevision4(seed: UInt64) {
-        sparesClocksAfterBlackout = true
+    private mutating func addTopologyChanges(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 4 << 56)
         guard fullMemory == nil, random.oneIn(3) else { return }
         add(TopologyScript(&random), &random)
@@ -326,7 +321,7 @@ package struct SimulationPlan: Sendable {
 
     /// Adds Redis clients, clients that coordinate, full memory, failed syncs and runs without the
     /// fast path.
-    private mutating func applyRevision2(seed: UInt64) {
+    private mutating func addClientsAndFailedSyncs(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 2 << 56)
         allowsFastPath = !random.oneIn(5)
         hasDirectClients = random.oneIn(3)
@@ -336,7 +331,7 @@ package struct SimulationPlan: Sendable {
 
     /// Adds changes of expiry, and pauses from which a proposer returns before its deadline but
     /// after the other owners have collected its chunks.
-    private mutating func applyRevision3(seed: UInt64) {
+    private mutating func addCollectionRaces(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 3 << 56)
         changesExpiries = random.oneIn(2)
         guard nodes > 1, random.oneIn(3) else { return }
@@ -366,7 +361,7 @@ package struct SimulationPlan: Sendable {
     package static func scripted(
         nodes: Int, spares: Int = 0, hintMemory: Int? = nil, evictingMemory: Int? = nil
     ) -> SimulationPlan {
-        var plan = SimulationPlan(seed: 1, revision: 1)
+        var plan = SimulationPlan(basicSeed: 1)
         plan.nodes = nodes
         if spares > 0 { plan.topologyScript = TopologyScript(founders: nodes, joining: spares) }
         plan.disks = Array(repeating: false, count: plan.machineCount)

@@ -179,7 +179,7 @@ extension Simulator {
     /// Makes one clock drift, or offsets it by up to three days, until the fault is healed.
     private func corruptClock(_ machine: SimulatedMachine) -> FaultScheduleState.HealAction {
         // The choices are drawn even if the clock is spared, so that later draws stay the same.
-        let isSpared = plan.sparesClocksAfterBlackout && couldSetClusterTime(machine)
+        let isSpared = couldSetClusterTime(machine)
         let sign: Int64 = Bool.random(using: &random) ? 1 : -1
         if Int.random(in: 0..<4, using: &random) == 0 {
             let rate = Double.random(in: -0.5...1, using: &random)

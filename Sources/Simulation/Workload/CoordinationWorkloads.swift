@@ -26,7 +26,8 @@ struct CoordinationWorkloads {
 
 extension Simulator {
     func beginLedgerCall(of client: Int, at machine: SimulatedMachine) {
-        if plan.hasTransactionBursts, random.oneIn(8) {
+        // Transactions that are sent at once commit in groups.
+        if random.oneIn(8) {
             for _ in 0..<Int.random(in: 3...5, using: &random) {
                 if random.oneIn(4) {
                     readLists(of: client, at: machine)
