@@ -86,14 +86,14 @@ extension Simulator {
         }
         if !plan.formsUnderFaults {
             wait(until: "all nodes to join", atMost: 30) { $0.quiescenceBlocker() == nil }
-            if plan.hasRecords { writeRecords() }
+            if plan.hasRecords { records.write() }
             beginFaults()
         }
         beginClients()
         beginRedisClients()
-        beginNearCaches()
-        beginFollowers()
-        stepStalledClients()
+        nearCaches.begin()
+        followers.begin()
+        stalledClients.step()
         if let script = plan.topologyScript {
             runScript(script)
         } else {
@@ -106,15 +106,15 @@ extension Simulator {
         for machine in machines { checkCompression(on: machine) }
         for machine in machines { checkPrefixLookup(on: machine) }
         run(until: now + 3 * Self.second)
-        suspendFollowers()
+        followers.suspend()
         checkFullRecoveries()
         deleteBallast()
         wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
-        withCalmNearCaches(runFinalReads)
+        nearCaches.check(around: runFinalReads)
         checkChunks()
-        withCheckedFollowers(checkRedisHistory)
+        followers.check(around: checkRedisHistory)
         checkSpans()
-        checkClientMemory()
+        stalledClients.checkClientMemory()
         checkSlowTransfer()
         if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }

@@ -25,9 +25,9 @@ struct FollowerScenarioTests {
         #expect(simulator.topologies.latest?.members.count == 4)
         // The join has 768 moves, and some must have been made under the load.
         #expect((simulator.topologies.latest?.remainingMoves ?? 768) < 768)
-        simulator.suspendFollowers()
+        simulator.followers.suspend()
         simulator.wait(until: "convergence", atMost: 90) { $0.quiescenceBlocker() == nil }
-        simulator.withCheckedFollowers {}
+        simulator.followers.check(around: {})
 
         #expect(simulator.violations + simulator.checker.violations == [])
         #expect(simulator.checker.succeeded > 15_000 && simulator.coverage["join"] == 1)
@@ -44,7 +44,7 @@ struct FollowerScenarioTests {
             let follower = SimulatedFollower(
                 number: number, query: query, maxThinkTime: 5 * millisecond,
                 maxUptime: 600 * millisecond, maxAbsence: 300 * millisecond)
-            simulator.add(follower, after: 0)
+            simulator.followers.add(follower, after: 0)
         }
     }
 

@@ -12,10 +12,10 @@ struct StalledClientScenarioTests {
         let simulator = Simulator(plan, options: options)
         for machine in simulator.machinesInService { simulator.start(machine.index) }
         simulator.wait(until: "the cluster to form", atMost: 30) { $0.quiescenceBlocker() == nil }
-        simulator.stepStalledClients()
+        simulator.stalledClients.step()
         simulator.run(until: simulator.now + 15 * Simulator.second)
         simulator.areFaultsEnabled = false
-        simulator.checkClientMemory()
+        simulator.stalledClients.checkClientMemory()
         return simulator
     }
 

@@ -30,7 +30,7 @@ extension Simulator {
             sendRedisOutput(process)
         }
         collectSpans(of: process)
-        logStoredVersions(of: machine, process)
+        followers.logStoredVersions(of: machine, process)
         sendFrames(of: process)
         guard !process.isStopping else { return crash(machine.index) }
         let wake = max(now, process.node.nextWake.nanoseconds)
@@ -72,7 +72,7 @@ extension Simulator {
         switch effect {
         case .reply(let response, let id) where id.session >= SimulatedRedisSession.firstID:
             if let client = process.stalledClient(id.session), client.requestCount > 0 {
-                return receive(response, by: client)
+                return stalledClients.receive(response, by: client)
             }
             guard let session = process.redisSession(id.session) else { return }
             session.connection.deliver(
@@ -80,14 +80,14 @@ extension Simulator {
         case .reply(let response, let id) where id.session == SimulatedOperator.session:
             handleOperatorReply(response)
         case .reply(let response, let id):
-            if let connection = followerConnections[id.session] {
+            if let connection = followers.connections[id.session] {
                 let event = FollowerEvent.response(response, number: id.number, connection)
                 return queue.add(.follower(event), at: now + clientLatency())
             }
-            guard let link = trackingLinks[id.session] else {
+            guard let link = nearCaches.links[id.session] else {
                 return reply(response, to: id, from: machine)
             }
-            reply(response, id.number, on: link, from: process)
+            nearCaches.reply(response, id.number, on: link, from: process)
         case .keys(let page, let id):
             guard let session = process.redisSession(id.session) else { return }
             session.connection.deliver(

@@ -92,7 +92,7 @@ extension Simulator {
         let isSilent = Int.random(in: 0..<5, using: &random) == 0
         if !isSilent { breakConnections(to: index) }
         failCalls(at: index)
-        disconnectFollowers(from: index)
+        followers.disconnect(from: index)
         for session in process.redisSessions { abandon(session) }
     }
 

@@ -17,8 +17,6 @@ final class Simulator {
     /// True time in nanoseconds.
     var now: Int64 = 10_000_000_000
     var random: SeededGenerator
-    /// The generator of the stalled clients.
-    lazy var stallRandom = SeededGenerator(seed: plan.seed ^ 19 << 56)
     lazy var compressionRandom = SeededGenerator(seed: plan.seed ^ 20 << 56)
     var trace: Trace
     var lastSessionID: UInt64 = 1 << 32
@@ -58,21 +56,11 @@ final class Simulator {
     var fanOuts: [Int: SimulatedFanOut] = [:]
     var redisClients: [SimulatedRedisClient] = []
     var redis: RedisWorkload
-    /// The near caches of the first clients, by client number.
-    var nearCaches: [SimulatedNearCache] = []
-    /// The connections of the near caches, including closed ones, by session.
-    var trackingLinks: [UInt64: SimulatedTrackingLink] = [:]
-    var nearCacheChecker = NearCacheChecker()
     lazy var workloadKeys = workload.keys
-    var records: [SimulatedRecord] = []
-    /// Queries about `records` that have a further page, with the rows that they must still return.
-    var nextRecordPages: [(query: GrepQuery, rows: [String])] = []
-    var followers: [SimulatedFollower] = []
-    /// The connections of the followers, including closed ones, by session.
-    var followerConnections: [UInt64: FollowerConnection] = [:]
-    /// The events that followers have received for the workload's keys, with shortened values.
-    var deliveredChanges: [GrepvineChange] = []
-    var deliveredHits: [(hit: GrepHit, query: GrepQuery)] = []
+    private(set) lazy var nearCaches = NearCacheWorkload(self)
+    private(set) lazy var records = RecordWorkload(self)
+    private(set) lazy var followers = FollowerWorkload(self)
+    private(set) lazy var stalledClients = StalledClientWorkload(self)
     /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinalPhase = false
     var finalEntries: [Key: Entry?] = [:]
@@ -189,9 +177,9 @@ final class Simulator {
         case .clientTimeout(let call): abandonCall(call)
         case .direct(let event): dispatch(event)
         case .redis(let event): dispatch(event)
-        case .nearCache(let event): dispatch(event)
-        case .follower(let event): dispatch(event)
-        case .stalledClients: stepStalledClients()
+        case .nearCache(let event): nearCaches.dispatch(event)
+        case .follower(let event): followers.dispatch(event)
+        case .stalledClients: stalledClients.step()
         case .syncFailure(let machine): machines[machine].wal?.failsNextSync = true
         case .fault(let index): toggleFault(index)
         case .heal(let action): if areFaultsEnabled { apply(action) }

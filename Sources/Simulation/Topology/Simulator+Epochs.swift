@@ -18,7 +18,7 @@ extension Simulator {
         checkHistory(of: machine, process, in: new)
         process.epoch = new.epoch
         if process.node.store.keyChanges.journal == nil, new.plan != nil {
-            for follower in followers { follower.unprovenMachines.insert(machine.index) }
+            followers.markUnproven(machine.index)
         }
         log { "\(machine.name) adopts epoch \(new.epoch)" }
         let old = topologies.latest

@@ -29,7 +29,7 @@ extension Simulator {
         if client >= plan.clients {
             beginLedgerCall(of: client, at: machine)
         } else if !records.isEmpty, random.oneIn(15) {
-            beginRecordQuery(of: client, at: machine)
+            records.beginQuery(of: client, at: machine)
         } else if plan.hasQuorumGreps, random.oneIn(25) {
             beginQuorumGrep(of: client, at: machine)
         } else if Int.random(in: 0..<60, using: &random) == 0 {
@@ -205,7 +205,7 @@ extension Simulator {
         switch call.purpose {
         case .key(let operation):
             if retryUnpinned(after: response, number) { return }
-            completeInNearCaches(call, response)
+            nearCaches.complete(call, response)
             if retryIfIndefinite(after: response, number) { return }
             checker.complete(operation, outcome(response, of: call), at: wall)
             if isFinalPhase, case .entry(let entry) = response, let key = call.request?.key {
@@ -267,7 +267,7 @@ extension Simulator {
         let call = calls[number]
         if case .key(let operation) = call.purpose {
             checker.complete(operation, .noReply, at: wall)
-            completeInNearCaches(call, nil)
+            nearCaches.complete(call, nil)
         } else {
             let session = clients[call.client].session
             queue.add(
@@ -320,7 +320,7 @@ extension Simulator {
         if let summary = batch.summary {
             if isFinalPhase { checkFinalGrep(grep, summary) }
             checkReads(grep, summary)
-            checkRecords(grep, summary, number)
+            records.check(grep, summary, number)
             checkQuorumGrep(grep, summary, number)
             return finish(number)
         }

@@ -4,44 +4,54 @@ import GrepvineFrontends
 import GrepvineReplication
 import GrepvineTransport
 
-/// Drives the clients that stop reading, and enforces the `MemoryBudget` as the server does.
-extension Simulator {
+/// The clients that stop reading, against which the `MemoryBudget` is enforced as in the server.
+final class StalledClientWorkload {
+    private unowned let simulator: Simulator
+    private var random: SeededGenerator
+
+    init(_ simulator: Simulator) {
+        self.simulator = simulator
+        random = SeededGenerator(seed: simulator.plan.seed ^ 19 << 56)
+    }
+
     /// Serves all stalled clients, and schedules the next step. They all read once the faults end.
-    func stepStalledClients() {
-        guard plan.clientMemory != nil else { return }
-        let running = machines.filter { $0.process != nil && !$0.isPaused }
-        if areFaultsEnabled, !running.isEmpty, stallRandom.oneIn(6) {
+    func step() {
+        guard simulator.plan.clientMemory != nil else { return }
+        let running = simulator.machines.filter { $0.process != nil && !$0.isPaused }
+        if simulator.areFaultsEnabled, !running.isEmpty, random.oneIn(6) {
             // Two nodes get all of them, so that they compete.
-            addStalledClient(to: stallRandom.pick(Array(running.prefix(2))))
+            addStalledClient(to: random.pick(Array(running.prefix(2))))
         }
-        var isBusy = areFaultsEnabled
+        var isBusy = simulator.areFaultsEnabled
         for machine in running {
             guard let process = machine.process, !process.stalledClients.isEmpty else { continue }
-            process.node.now = moment(machine)
+            process.node.now = simulator.moment(machine)
             if process.stalledClients.count > 6 { close(process.stalledClients[0], process) }
             for client in process.stalledClients { serve(client, process) }
             evictClients(of: process)
-            drainEffects(machine)
+            simulator.drainEffects(machine)
             isBusy = isBusy || process.stalledClients.contains { $0.missingReplies > 0 }
         }
-        queue.add(.stalledClients, at: now + Self.second / (isBusy ? 20 : 1))
+        simulator.queue.add(
+            .stalledClients, at: simulator.now + Simulator.second / (isBusy ? 20 : 1))
     }
 
     private func addStalledClient(to machine: SimulatedMachine) {
-        guard let session = openRedisSession(client: nil, at: machine) else { return }
-        let kind = stallRandom.pick(StalledClient.Kind.allCases)
-        let length = Int.random(in: 4...32, using: &stallRandom)
-        let stall = stallRandom.pick([Self.second / 2, 2 * Self.second, 60 * Self.second])
-        let client = StalledClient(kind, length: length, on: session, resumesAt: now + stall)
+        guard let session = simulator.openRedisSession(client: nil, at: machine) else { return }
+        let kind = random.pick(StalledClient.Kind.allCases)
+        let length = Int.random(in: 4...32, using: &random)
+        let stall = random.pick([Simulator.second / 2, 2 * Simulator.second, 60 * Simulator.second])
+        let client = StalledClient(
+            kind, length: length, on: session, resumesAt: simulator.now + stall)
         machine.process?.stalledClients.append(client)
-        log { "\(kind) \(client.id) stalls at \(machine.name)" }
-        count("stalled \(kind)")
+        simulator.log { "\(kind) \(client.id) stalls at \(machine.name)" }
+        simulator.count("stalled \(kind)")
     }
 
     private func serve(_ client: StalledClient, _ process: SimulatedProcess) {
-        let isStalled = areFaultsEnabled && now < client.resumesAt
+        let isStalled = simulator.areFaultsEnabled && simulator.now < client.resumesAt
         // A stream that is open when the faults end is left to expire.
-        if areFaultsEnabled, !isStalled || client.requestCount < 2,
+        if simulator.areFaultsEnabled, !isStalled || client.requestCount < 2,
             let request = client.request.take()
         {
             client.requestCount += 1
@@ -51,14 +61,17 @@ extension Simulator {
         if !isStalled {
             let wasBehind = client.missingReplies > 0
             if !client.read(from: &process.node) {
-                violations.append("a stalled \(client.kind) got an invalid or surplus reply")
+                simulator.violations.append(
+                    "a stalled \(client.kind) got an invalid or surplus reply")
             }
-            if wasBehind, client.missingReplies <= 0 { count("stalled client that caught up") }
+            if wasBehind, client.missingReplies <= 0 {
+                simulator.count("stalled client that caught up")
+            }
         }
         let session = client.session
         repeat {
             if session.connection.wantsInput, !session.output.isBacklogged {
-                execute(session, process)
+                simulator.execute(session, process)
             }
         } while client.send(isStalled: isStalled, &process.node.context)
         if session.connection.isClosing { close(client, process) }
@@ -77,8 +90,8 @@ extension Simulator {
 
     private func evictClients(of process: SimulatedProcess) {
         let budget = process.node.context.budget
-        if budget.hasWaiters { count("wait for client memory") }
-        if budget.bytes(for: .shared) > 0 { count("shared payload") }
+        if budget.hasWaiters { simulator.count("wait for client memory") }
+        if budget.bytes(for: .shared) > 0 { simulator.count("shared payload") }
         guard budget.isShort || budget.hasWaiters else { return }
         let clients = process.stalledClients.map { client in
             ClientEviction.Client(
@@ -88,7 +101,7 @@ extension Simulator {
         }
         let (holders, time) = (clients.filter { $0.bytes > 0 }, process.node.now.instant)
         let hasEvicted = process.eviction.evict(among: holders, budget, at: time) { victim in
-            count("evicted client")
+            simulator.count("evicted client")
             if let client = process.stalledClient(victim.session) { close(client, process) }
             return process.node.context.budget.bytes
         }
@@ -96,7 +109,7 @@ extension Simulator {
     }
 
     private func close(_ client: StalledClient, _ process: SimulatedProcess) {
-        log { "\(client.kind) \(client.id) is closed" }
+        simulator.log { "\(client.kind) \(client.id) is closed" }
         process.stalledClients.removeAll { $0 === client }
         process.redisSessions.removeAll { $0 === client.session }
         client.session.connection.discardReplies()
@@ -108,11 +121,11 @@ extension Simulator {
     /// stalled clients have closed theirs (rule W6).
     func checkClientMemory() {
         awaitEmptyBudgets("with idle connections")
-        for machine in machines {
+        for machine in simulator.machines {
             guard let process = machine.process, !process.stalledClients.isEmpty else { continue }
-            process.node.now = moment(machine)
+            process.node.now = simulator.moment(machine)
             for client in process.stalledClients { close(client, process) }
-            drainEffects(machine)
+            simulator.drainEffects(machine)
         }
         awaitEmptyBudgets("after the connections closed")
     }
@@ -127,7 +140,9 @@ extension Simulator {
             return "\(machine.name) holds \(budget.bytes) bytes of client memory for \(uses)"
                 + " \(phase); \(budget.waiterCount) wait, and \(unanswered) lack replies (W6)"
         }
-        for _ in 0..<10 where !machines.compactMap(leak).isEmpty { run(until: now + Self.second) }
-        violations += machines.compactMap(leak)
+        for _ in 0..<10 where !simulator.machines.compactMap(leak).isEmpty {
+            simulator.run(until: simulator.now + Simulator.second)
+        }
+        simulator.violations += simulator.machines.compactMap(leak)
     }
 }

@@ -3,7 +3,7 @@ import GrepvineEngine
 import GrepvineStorage
 
 /// A JSON document that all owners had before the faults began, and that never changes.
-struct SimulatedRecord {
+private struct SimulatedRecord {
     let number: Int
     let key: Key
     let clock: HybridTimestamp
@@ -11,45 +11,68 @@ struct SimulatedRecord {
 
 /// Counts and ordered pages of `SimulatedRecord`s. No replica can lag behind on these, so every
 /// complete result must equal the model's, at ONE as well as at QUORUM.
-extension Simulator {
+final class RecordWorkload {
+    private unowned let simulator: Simulator
+    private var records: [SimulatedRecord] = []
+    /// Queries that have a further page, with the rows that they must still return.
+    private var nextPages: [(query: GrepQuery, rows: [String])] = []
+
+    init(_ simulator: Simulator) { self.simulator = simulator }
+
+    var isEmpty: Bool { records.isEmpty }
+
     /// Writes the records into the partitions of the other keys, whose replicas often differ.
-    func writeRecords() {
-        let keys = (0..<24).map { Key("log/\($0 % 3):{\(random.pick(workloadKeys))}\($0)") }
+    func write() {
+        let keys = (0..<24).map {
+            Key("log/\($0 % 3):{\(simulator.random.pick(simulator.workloadKeys))}\($0)")
+        }
         for (number, key) in keys.enumerated() {
             let text = "{\"n\":\(number / 5),\"a\":\"x\(number % 4)\",\n\"b\":\"x\(number % 7)\"}"
             let write = HistoryChecker.Kind.set(value: Array(text.utf8), expiry: nil)
-            call(.init(write, key, .all), of: 0, at: random.pick(machinesInService))
-            if random.oneIn(2) { run(until: now + 7_000_000) }
+            simulator.call(
+                .init(write, key, .all), of: 0,
+                at: simulator.random.pick(simulator.machinesInService))
+            if simulator.random.oneIn(2) { simulator.run(until: simulator.now + 7_000_000) }
         }
-        wait(until: "all owners to have the records", atMost: 30) { $0.quiescenceBlocker() == nil }
+        simulator.wait(until: "all owners to have the records", atMost: 30) {
+            $0.quiescenceBlocker() == nil
+        }
         for (number, key) in keys.enumerated() {
-            let clocks = machines.compactMap { $0.process?.node.store.find(key)?.version.clock }
+            let clocks = simulator.machines.compactMap {
+                $0.process?.node.store.find(key)?.version.clock
+            }
             guard let clock = clocks.first else { continue }
             records.append(SimulatedRecord(number: number, key: key, clock: clock))
         }
     }
 
     /// Requests the next page of an earlier query, or else sends a random query.
-    func beginRecordQuery(of client: Int, at machine: SimulatedMachine) {
-        if let page = nextRecordPages.popLast() {
-            return grep(page.query, expecting: page.rows, of: client, at: machine)
+    func beginQuery(of client: Int, at machine: SimulatedMachine) {
+        if let page = nextPages.popLast() {
+            return simulator.grep(page.query, expecting: page.rows, of: client, at: machine)
         }
-        let maxDigit = Int.random(in: 0...6, using: &random)
+        let maxDigit = Int.random(in: 0...6, using: &simulator.random)
         var query = GrepQuery("x[0-\(maxDigit)]")
         query.keyPrefix = Array("log/".utf8)
-        query.consistency = random.pick(GrepQuery.Consistency.allCases)
-        if random.oneIn(3) { query.filter.notBefore = random.pick(records).clock.wall }
-        if random.oneIn(3) { query.filter.before = random.pick(records).clock.wall }
-        if random.oneIn(2) { query.limit = Int.random(in: 2...15, using: &random) }
+        query.consistency = simulator.random.pick(GrepQuery.Consistency.allCases)
+        if simulator.random.oneIn(3) {
+            query.filter.notBefore = simulator.random.pick(records).clock.wall
+        }
+        if simulator.random.oneIn(3) {
+            query.filter.before = simulator.random.pick(records).clock.wall
+        }
+        if simulator.random.oneIn(2) {
+            query.limit = Int.random(in: 2...15, using: &simulator.random)
+        }
         let groupings: [GrepGrouping] = [
             .total, .match, .prefix, .jsonPath("$.n"), .interval(.milliseconds(10)),
         ]
-        if random.oneIn(3) {
-            query.order = random.oneIn(2) ? .oldestFirst : .newestFirst
+        if simulator.random.oneIn(3) {
+            query.order = simulator.random.oneIn(2) ? .oldestFirst : .newestFirst
         } else {
-            query.grouping = random.pick(groupings)
+            query.grouping = simulator.random.pick(groupings)
         }
-        grep(query, expecting: expectedRows(of: query, maxDigit), of: client, at: machine)
+        simulator.grep(query, expecting: expectedRows(of: query, maxDigit), of: client, at: machine)
     }
 
     /// Returns the model's matching lines or groups in order, without regard to the limit.
@@ -87,19 +110,20 @@ extension Simulator {
     }
 
     /// Compares a complete result with the model's rows, and queues its next page.
-    func checkRecords(_ grep: ClientCall.Grep, _ summary: GrepSummary, _ call: Int) {
+    func check(_ grep: ClientCall.Grep, _ summary: GrepSummary, _ call: Int) {
         guard let rows = grep.expectedRows, summary.isComplete else { return }
         var query = grep.query
         let kind = query.grouping == nil ? "page by time" : "count"
-        count("complete \(kind) at \(query.consistency.rawValue)")
+        simulator.count("complete \(kind) at \(query.consistency.rawValue)")
         var found = summary.counts.map { "\($0.text)=\($0.count)" }
         for hit in grep.hits { found += hit.lines.map { "\(hit.key):\($0.number)" } }
         let isLastPage = query.grouping == nil && summary.cursor == nil
         let expected = isLastPage ? rows : Array(rows.prefix(query.limit ?? rows.count))
         guard found == expected else {
-            return violations.append("grep \(call): the \(kind) is \(found), expected \(expected)")
+            return simulator.violations.append(
+                "grep \(call): the \(kind) is \(found), expected \(expected)")
         }
         query.cursor = summary.cursor
-        if query.cursor != nil { nextRecordPages.append((query, Array(rows[found.count...]))) }
+        if query.cursor != nil { nextPages.append((query, Array(rows[found.count...]))) }
     }
 }
