@@ -15,8 +15,7 @@ struct MonitoredMetricsTests {
     private static func exportedNames() -> Set<String> {
         let test = TestNode { $0.limits.maxMemory = 16 << 20 }
         test.node.metrics.tls = TLSMetrics()
-        test.node.metrics.disk = DiskMetrics(
-            files: 0, bytes: 0, free: 0, largestFile: 0, written: 0, syncs: LatencyHistogram())
+        test.node.metrics.disk = DiskMetrics()
         let types = PrometheusRenderer.text(test.node).split(separator: "\n")
             .filter { $0.hasPrefix("# TYPE ") }.map { $0.split(separator: " ") }
         return Set(

@@ -4,10 +4,10 @@ import GrepvineReplication
 extension PrometheusRenderer {
     static func clientMemory(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let budget = node.context.budget
-        report.add(
-            "client_memory_bytes", "gauge",
+        report.gauge(
+            "client_memory_bytes",
             "Memory that this node holds or has reserved for clients, by use, in bytes.", by: "use",
-            MemoryHolder.Use.allCases.map { ("\($0)", UInt64(clamping: budget.bytes(for: $0))) })
+            MemoryHolder.Use.allCases.map { ("\($0)", max(0, budget.bytes(for: $0))) })
         report.gauge(
             "client_memory_limit_bytes",
             "This node's budget for the memory of clients (--client-memory), in bytes.",

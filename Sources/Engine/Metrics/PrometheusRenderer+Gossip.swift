@@ -145,33 +145,26 @@ extension PrometheusRenderer {
                 + "live; 0 if they have none in common.",
             Int(node.gossip.commonProtocol ?? 0))
         let others = node.gossip.members.filter { !$0.isSelf }
-        report.header(
-            "member_round_trip_seconds", "gauge",
+        report.gauge(
+            "member_round_trip_seconds",
             "Smoothed round-trip time of gossip pings from this node to each other node (member), "
-                + "in seconds.")
-        for member in others {
-            guard let time = member.roundTrip else { continue }
-            report.sample(
-                "member_round_trip_seconds", [("member", member.name)],
-                "\(Double(time.wholeNanoseconds) / 1e9)")
-        }
-        report.header(
-            "clock_offset_seconds", "gauge",
+                + "in seconds.",
+            by: "member",
+            others.compactMap { member in
+                member.roundTrip.map { (member.name, Double($0.wholeNanoseconds) / 1e9) }
+            })
+        report.gauge(
+            "clock_offset_seconds",
             "Offset of each node's (member's) system clock from the time the cluster agrees on, "
-                + "as measured by this node, in seconds. Positive means ahead.")
-        for member in node.members() {
-            guard let offset = member.clockOffset else { continue }
-            report.sample(
-                "clock_offset_seconds", [("member", member.name)],
-                "\(Double(offset.wholeMilliseconds) / 1000)")
-        }
-        report.header(
-            "member_suspicion_reports", "gauge",
+                + "as measured by this node, in seconds. Positive means ahead.",
+            by: "member",
+            node.members().compactMap { member in
+                member.clockOffset.map { (member.name, Double($0.wholeMilliseconds) / 1000) }
+            })
+        report.gauge(
+            "member_suspicion_reports",
             "Nodes known to this node to suspect the given node (member) of having failed, "
-                + "counted up to 4; 0 unless that member is in the suspect state.")
-        for member in others {
-            report.sample(
-                "member_suspicion_reports", [("member", member.name)], "\(member.accusers)")
-        }
+                + "counted up to 4; 0 unless that member is in the suspect state.",
+            by: "member", others.map { ($0.name, $0.accusers) })
     }
 }

@@ -70,27 +70,12 @@ extension PrometheusRenderer {
             "Corrupt records (bad checksum) found on this node by a background scrub, a read, "
                 + "replication or a grep. A corrupt range of a data file at startup counts once.",
             repair.corruptRecords)
-        inSyncAgeHistogram(node, &report)
-    }
-
-    /// Adds a histogram of the time since each partition last matched all other owners.
-    private static func inSyncAgeHistogram(_ node: borrowing Node, _ report: inout PrometheusWriter)
-    {
-        let name = "repair_clean_age_seconds"
-        report.header(
-            name, "histogram",
+        report.histogram(
+            "repair_clean_age_seconds",
             "Seconds since each partition (key shard) on this node was last seen to match all "
                 + "other replicas; up to about 600 is normal. A current snapshot; those never "
-                + "seen to match count only in +Inf."
-        )
-        let ages = node.antiEntropy.inSyncAges(node.context)
-        let sum = ages.compactMap(\.self).reduce(0) { $0 + $1.wholeMilliseconds / 1000 }
-        for limit in [1, 10, 60, 600, 1800, 3600, 86_400] {
-            let count = ages.count { $0.map { $0 <= .seconds(limit) } ?? false }
-            report.text += "grepvine_\(name)_bucket{le=\"\(limit)\"} \(count)\n"
-        }
-        report.text += "grepvine_\(name)_bucket{le=\"+Inf\"} \(ages.count)\n"
-        report.text += "grepvine_\(name)_sum \(sum)\ngrepvine_\(name)_count \(ages.count)\n"
+                + "seen to match count only in +Inf.",
+            bounds: [1, 10, 60, 600, 1800, 3600, 86_400], node.antiEntropy.inSyncAges(node.context))
     }
 }
 
@@ -107,21 +92,20 @@ extension PrometheusRenderer {
             "Memory this node uses for hints (writes kept for a replica that missed the "
                 + "original), in bytes.",
             node.handoff.bytes)
-        report.header(
-            "hints_total", "counter",
+        report.add(
+            .counter, "hints_total",
             "Hinted handoff writes on this node, by target replica (owner) and event:"
                 + " queued, replayed, expired (--hints-age), dropped (hint memory limit)."
-                + " Anti-entropy repairs the last two.")
-        for owner in node.handoff.owners {
-            guard let counts = node.handoff.targets[owner]?.counts else { continue }
-            for (event, count) in [
-                ("queued", counts.queued), ("replayed", counts.replayed),
-                ("expired", counts.expired), ("dropped", counts.dropped),
-            ] {
-                let labels = [("owner", node.context.name(of: owner)), ("event", event)]
-                report.sample("hints_total", labels, "\(count)")
-            }
-        }
+                + " Anti-entropy repairs the last two.",
+            by: ["owner", "event"],
+            node.handoff.owners.flatMap { owner -> [([String], UInt64)] in
+                guard let counts = node.handoff.targets[owner]?.counts else { return [] }
+                let name = node.context.name(of: owner)
+                return [
+                    ([name, "queued"], counts.queued), ([name, "replayed"], counts.replayed),
+                    ([name, "expired"], counts.expired), ([name, "dropped"], counts.dropped),
+                ]
+            })
     }
 }
 

@@ -5,30 +5,26 @@ import GrepvineStorage
 extension PrometheusRenderer {
     /// Writes the build version and the standard Prometheus process metrics.
     static func process(_ metrics: NodeMetrics, commit: String, _ report: inout PrometheusWriter) {
-        report.header(
-            "build_info", "gauge",
-            "Version and commit of this node as labels; the value is always 1.")
-        report.text +=
-            "grepvine_build_info{version=\"\(ServerVersion.version)\",commit=\"\(commit)\"} 1\n"
-        report.text += """
-            # HELP process_start_time_seconds Start time of this node, in Unix epoch seconds.
-            # TYPE process_start_time_seconds gauge
-            process_start_time_seconds \(metrics.started.milliseconds / 1000)
-            # HELP process_resident_memory_bytes Resident memory (RSS) of the process, in bytes.
-            # TYPE process_resident_memory_bytes gauge
-            process_resident_memory_bytes \(metrics.residentBytes)
-            # HELP process_cpu_seconds_total User and system CPU time of the process, in seconds.
-            # TYPE process_cpu_seconds_total counter
-            process_cpu_seconds_total \(metrics.process.userSeconds + metrics.process.systemSeconds)
-
-            """
-        let (open, limit) = (metrics.process.openDescriptors, metrics.process.maxDescriptors)
-        for case (let name, let help, let value?) in [
-            ("process_open_fds", "File descriptors that the process has open.", open),
-            ("process_max_fds", "Limit on the open file descriptors of the process.", limit),
-        ] {
-            report.text += "# HELP \(name) \(help)\n# TYPE \(name) gauge\n\(name) \(value)\n"
-        }
+        report.add(
+            .gauge, "build_info",
+            "Version and commit of this node as labels; the value is always 1.",
+            by: ["version", "commit"], [([ServerVersion.version, commit], 1)])
+        report.gauge(
+            "process_start_time_seconds", "Start time of this node, in Unix epoch seconds.",
+            Int(metrics.started.milliseconds / 1000))
+        report.gauge(
+            "process_resident_memory_bytes", "Resident memory (RSS) of the process, in bytes.",
+            metrics.residentBytes)
+        report.add(
+            .counter, "process_cpu_seconds_total",
+            "User and system CPU time of the process, in seconds.",
+            by: [], [([], metrics.process.userSeconds + metrics.process.systemSeconds)])
+        report.gauge(
+            "process_open_fds", "File descriptors that the process has open.",
+            metrics.process.openDescriptors)
+        report.gauge(
+            "process_max_fds", "Limit on the open file descriptors of the process.",
+            metrics.process.maxDescriptors)
     }
 
     static func requests(_ metrics: NodeMetrics, _ report: inout PrometheusWriter) {
@@ -152,7 +148,7 @@ extension PrometheusRenderer {
             "Calls to fsync for this node's state file (node id and cluster topology) and its "
                 + "directory.",
             metrics.stateSyncs)
-        if let disk = metrics.disk { Self.disk(disk, &report) }
+        disk(metrics.disk, &report)
         report.counter(
             "disk_value_reads_total",
             "Values this node had to read from disk while a request waited, because they were not "
@@ -182,37 +178,37 @@ extension PrometheusRenderer {
             "Connections this node closed because the other end stalled for"
                 + " --client-timeout or let unread replies exceed the output buffer limit.",
             metrics.connectionsDisconnected)
-        if let tls = metrics.tls { Self.tls(tls, &report) }
-        if let export = metrics.spanExport { spanExport(export, &report) }
+        tls(metrics.tls, &report)
+        spanExport(metrics.spanExport, &report)
     }
 
-    private static func disk(_ disk: DiskMetrics, _ report: inout PrometheusWriter) {
+    private static func disk(_ disk: DiskMetrics?, _ report: inout PrometheusWriter) {
         report.gauge(
             "disk_files",
-            "Data files (holding keys and values) in this node's --data directory.", disk.files)
+            "Data files (holding keys and values) in this node's --data directory.", disk?.files)
         report.gauge(
             "disk_bytes",
-            "Total size of the data files in this node's --data directory, in bytes.", disk.bytes)
+            "Total size of the data files in this node's --data directory, in bytes.", disk?.bytes)
         report.gauge(
             "disk_free_bytes",
             "Free space on the file system of this node's --data directory, in bytes.",
-            disk.free)
+            disk?.free)
         report.counter(
             "disk_written_bytes_total",
             "Bytes written to the data files in this node's --data directory.",
-            disk.written)
+            disk?.written)
         report.counter(
             "disk_syncs_total",
-            "Times this node flushed its data files to disk (see --fsync).", disk.syncs.count)
+            "Times this node flushed its data files to disk (see --fsync).", disk?.syncs.count)
         report.histogram(
             "disk_sync_duration_seconds",
-            "Time that each flush of this node's data files to disk took (see --fsync).", disk.syncs
-        )
+            "Time that each flush of this node's data files to disk took (see --fsync).",
+            disk?.syncs)
         report.gauge(
             "disk_full",
             "1 if this node cannot create a data file (usually a full disk), which makes writes "
                 + "fail, or could not in the last 10 seconds; otherwise 0.",
-            disk.fullReason == nil ? 0 : 1)
+            disk.map { $0.fullReason == nil ? 0 : 1 })
     }
 }
 

@@ -3,9 +3,12 @@ import GrepvineReplication
 import GrepvineServices
 import GrepvineStorage
 
-/// Renders a node's metrics in the Prometheus text format.
+/// The declarations of a node's metrics, each with its name, help, labels and value. No declaration
+/// is conditional: a metric that a node lacks has the value nil.
 package enum PrometheusRenderer {
-    package static func text(_ node: borrowing Node) -> String {
+    package static func text(_ node: borrowing Node) -> String { report(node).text }
+
+    static func report(_ node: borrowing Node) -> PrometheusWriter {
         var report = PrometheusWriter()
         process(node.metrics, commit: node.configuration.commit, &report)
         requests(node.metrics, &report)
@@ -36,45 +39,7 @@ package enum PrometheusRenderer {
         jobs(node.jobs, &report)
         chaos(node.metrics.chaos, &report)
         tracing(node.context, &report)
-        return report.text
-    }
-
-    /// Accumulates metrics as Prometheus text, adding the prefix `grepvine_` to each name.
-    struct PrometheusWriter {
-        var text = ""
-
-        mutating func add(_ name: String, _ type: String, _ help: String, _ value: UInt64) {
-            header(name, type, help)
-            text += "grepvine_\(name) \(value)\n"
-        }
-
-        mutating func counter(_ name: String, _ help: String, _ value: UInt64) {
-            add(name, "counter", help, value)
-        }
-
-        mutating func gauge(_ name: String, _ help: String, _ value: Int) {
-            add(name, "gauge", help, UInt64(max(0, value)))
-        }
-
-        /// Writes a metric with one sample for each value of a label.
-        mutating func add(
-            _ name: String, _ type: String, _ help: String, by label: String,
-            _ samples: some Sequence<(String, UInt64)>
-        ) {
-            header(name, type, help)
-            for (value, number) in samples { sample(name, [(label, value)], "\(number)") }
-        }
-
-        mutating func counter(
-            _ name: String, _ help: String, by label: String,
-            _ samples: some Sequence<(String, UInt64)>
-        ) {
-            add(name, "counter", help, by: label, samples)
-        }
-
-        mutating func header(_ name: String, _ type: String, _ help: String) {
-            text += "# HELP grepvine_\(name) \(help)\n# TYPE grepvine_\(name) \(type)\n"
-        }
+        return report
     }
 
     private static func store(
@@ -176,13 +141,13 @@ package enum PrometheusRenderer {
                 + "Rises with each change; 0 until the node has a topology.",
             Int(clamping: node.topology?.epoch ?? 0))
         let members = node.members()
-        report.add(
-            "members", "gauge",
+        report.gauge(
+            "members",
             "Cluster nodes as seen by this node, by state: alive, suspect (failed a probe), dead "
                 + "(declared failed), left (shut down cleanly).",
             by: "state",
             ["alive", "suspect", "dead", "left"].map { liveness in
-                (liveness, UInt64(members.count { $0.liveness.rawValue == liveness }))
+                (liveness, members.count { $0.liveness.rawValue == liveness })
             })
         report.gauge(
             "recovering_partitions",
@@ -205,43 +170,41 @@ package enum PrometheusRenderer {
             "Bytes of data this node streamed to replicas that were recovering, as after a "
                 + "restart.",
             metrics.syncBytes)
-        let work = node.pendingWork
         report.gauge(
             "pending_writes",
             "Writes coordinated by this node that still await a replica's acknowledgement, even "
                 + "if the client already has its reply.",
-            work.writes)
+            node.writes.count)
         report.gauge(
             "pending_write_bytes",
             "Size of the writes coordinated by this node that still await a replica's "
                 + "acknowledgement, in bytes.",
-            work.writeBytes)
+            node.pendingWork.writeBytes)
         report.gauge(
             "pending_reads",
-            "Reads coordinated by this node that are waiting for replies from replicas.", work.reads
-        )
-        report.add(
-            "outbox_bytes", "gauge",
+            "Reads coordinated by this node that are waiting for replies from replicas.",
+            node.reads.count)
+        report.gauge(
+            "outbox_bytes",
             "Bytes waiting in this node's send queue, by destination node (peer).", by: "peer",
-            node.peers.all.map { ($0.name, UInt64($0.outbox.count)) })
+            node.peers.all.map { ($0.name, $0.outbox.count) })
         report.counter(
             "outbox_dropped_total",
             "Internode messages this node dropped because the send queue was full, by destination "
                 + "node (peer).",
             by: "peer",
             node.peers.all.map { ($0.name, UInt64($0.outbox.dropped)) })
-        report.header(
-            "compressed_bytes_total", "counter",
+        report.add(
+            .counter, "compressed_bytes_total",
             "Payload bytes of internode messages that this node compressed, by destination node "
-                + "(peer) and stage (before or after compression).")
-        for peer in node.peers.all {
-            for (stage, bytes) in [
-                ("before", peer.outbox.compressed.before), ("after", peer.outbox.compressed.after),
-            ] {
-                report.sample(
-                    "compressed_bytes_total", [("peer", peer.name), ("stage", stage)], "\(bytes)")
-            }
-        }
+                + "(peer) and stage (before or after compression).",
+            by: ["peer", "stage"],
+            node.peers.all.flatMap { peer in
+                let bytes = peer.outbox.compressed
+                return [
+                    ([peer.name, "before"], bytes.before), ([peer.name, "after"], bytes.after),
+                ]
+            })
         report.counter(
             "frames_total",
             "Internode TCP messages (frames) received by this node.", metrics.frames)
@@ -268,16 +231,12 @@ package enum PrometheusRenderer {
             "gossip_decrypted_total",
             "Encrypted gossip packets that this node decrypted and accepted.",
             filter.decrypted)
-        report.header(
-            "gossip_rejected_total", "counter",
+        report.counter(
+            "gossip_rejected_total",
             "Gossip packets rejected by this node's encryption and replay checks, by"
                 + " reason, such as unencrypted, no-keys (this node has no key), forged (failed"
-                + " authentication), previous-boot (predates the sender's restart).")
-        for rejection in DatagramRejection.allCases {
-            report.text +=
-                "grepvine_gossip_rejected_total{reason=\"\(rejection.rawValue)\"}"
-                + " \(filter.count(of: rejection))\n"
-        }
+                + " authentication), previous-boot (predates the sender's restart).",
+            by: "reason", DatagramRejection.allCases.map { ($0.rawValue, filter.count(of: $0)) })
         report.counter(
             "gossip_notices_total",
             "Notices received from other nodes that they reject this node's gossip, as when "

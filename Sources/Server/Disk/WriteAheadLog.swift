@@ -326,10 +326,12 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
             let needed = allocationFailure.size + headroom + max(0, reserveTarget - reserve.size)
             return isRecent || free < needed ? allocationFailure.reason : nil
         }
-        return DiskMetrics(
-            files: sizes.count, bytes: sizes.values.reduce(0, +), free: free,
-            largestFile: sizes.values.max() ?? 0, written: bytesWritten,
-            syncs: syncs, fullReason: allocationFailure)
+        var metrics = DiskMetrics()
+        (metrics.files, metrics.bytes) = (sizes.count, sizes.values.reduce(0, +))
+        (metrics.free, metrics.fullReason) = (free, allocationFailure)
+        (metrics.written, metrics.syncs) = (bytesWritten, syncs)
+        metrics.largestFile = sizes.values.max() ?? 0
+        return metrics
     }
 
     static func sync(_ descriptor: Int32, in directory: String) throws(DataDirectoryError) {

@@ -59,8 +59,8 @@ struct ReplicaLagTests {
 
     @Test("a peer's name is escaped")
     func escaping() {
-        var report = PrometheusRenderer.PrometheusWriter()
-        report.sample("x", [("peer", "a\"b\\c\nd")], "1")
-        #expect(report.text == #"grepvine_x{peer="a\"b\\c\nd"} 1"# + "\n")
+        var report = PrometheusWriter()
+        report.gauge("x", "Help.", by: "peer", [("a\"b\\c\nd", 1)])
+        #expect(report.text.hasSuffix(#"grepvine_x{peer="a\"b\\c\nd"} 1"# + "\n"))
     }
 }

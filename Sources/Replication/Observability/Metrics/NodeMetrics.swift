@@ -25,30 +25,19 @@ package struct ProcessMetrics: Sendable {
 
 /// Statistics of the write-ahead log files of a node with a data directory.
 package struct DiskMetrics: Sendable {
-    package var files: Int
-    package var bytes: Int
-    package var free: Int
+    package var files = 0
+    package var bytes = 0
+    package var free = 0
     /// Size in bytes of the largest file so far. With less free space than this, creating the next
     /// file may fail.
-    package var largestFile: Int
-    package var written: UInt64
+    package var largestFile = 0
+    package var written: UInt64 = 0
     /// The duration of each fsync.
-    package var syncs: LatencyHistogram
+    package var syncs = LatencyHistogram()
     /// The error that currently prevents creating a log file; nil if there is none.
     package var fullReason: String?
 
-    package init(
-        files: Int, bytes: Int, free: Int, largestFile: Int, written: UInt64,
-        syncs: LatencyHistogram, fullReason: String? = nil
-    ) {
-        self.files = files
-        self.bytes = bytes
-        self.free = free
-        self.largestFile = largestFile
-        self.written = written
-        self.syncs = syncs
-        self.fullReason = fullReason
-    }
+    package init() {}
 }
 
 /// A node's counters since its start. Most gauges are not stored here but read from the node's

@@ -1,0 +1,131 @@
+import GrepvineDistCore
+
+/// Accumulates metrics as Prometheus text. One call declares a metric and gives its current value.
+/// A metric whose value is nil is declared but not written, so every node declares all metrics.
+struct PrometheusWriter {
+    enum Kind: String { case counter, gauge, histogram }
+
+    struct Declaration {
+        let name: String
+        let kind: Kind
+        let help: String
+        let labels: [String]
+    }
+
+    private(set) var text = ""
+    /// The source of docs/reference/metrics.md.
+    private(set) var declarations: [Declaration] = []
+
+    mutating func counter(_ name: String, _ help: String, _ value: UInt64?) {
+        add(.counter, name, help, by: [], value.map { [([], $0)] })
+    }
+
+    mutating func gauge(_ name: String, _ help: String, _ value: Int?) {
+        add(.gauge, name, help, by: [], value.map { [([], max(0, $0))] })
+    }
+
+    mutating func counter(
+        _ name: String, _ help: String, by label: String, _ samples: [(String, UInt64)]?
+    ) {
+        add(.counter, name, help, by: [label], samples?.map { ([$0], $1) })
+    }
+
+    mutating func gauge(
+        _ name: String, _ help: String, by label: String,
+        _ samples: [(String, some CustomStringConvertible)]?
+    ) {
+        add(.gauge, name, help, by: [label], samples?.map { ([$0], $1) })
+    }
+
+    /// Adds a counter or gauge. Each sample starts with its values of the labels.
+    mutating func add(
+        _ kind: Kind, _ name: String, _ help: String, by labels: [String],
+        _ samples: [([String], some CustomStringConvertible)]?
+    ) {
+        let name = declare(kind, name, help, labels, isWritten: samples != nil)
+        for (values, number) in samples ?? [] {
+            sample(name, Self.joined(labels, values), number.description)
+        }
+    }
+
+    mutating func histogram(_ name: String, _ help: String, _ latency: LatencyHistogram?) {
+        histogram(name, help, by: [], latency.map { [([], $0)] })
+    }
+
+    /// Adds a histogram in seconds for each combination of the labels' values.
+    mutating func histogram(
+        _ name: String, _ help: String, by labels: [String], _ all: [([String], LatencyHistogram)]?
+    ) {
+        let name = declare(.histogram, name, help, labels, isWritten: all != nil)
+        for (values, latency) in all ?? [] {
+            buckets(
+                name, Self.joined(labels, values), Self.bounds,
+                latency.cumulativeCounts.map(\.count), Self.seconds(latency.sum), latency.count)
+        }
+    }
+
+    /// Adds a histogram with bounds in seconds. A nil duration counts only in the bucket `+Inf`.
+    mutating func histogram(_ name: String, _ help: String, bounds: [Int], _ all: [Duration?]) {
+        let name = declare(.histogram, name, help, [], isWritten: true)
+        let known = all.compactMap(\.self)
+        let counts = bounds.map { bound in UInt64(known.count { $0 <= .seconds(bound) }) }
+        let sum = known.reduce(0) { $0 + $1.wholeMilliseconds / 1000 }
+        buckets(name, "", bounds.map(\.description), counts, "\(sum)", UInt64(all.count))
+    }
+
+    /// Returns the full name. All but the standard process metrics get the prefix `grepvine_`.
+    private mutating func declare(
+        _ kind: Kind, _ name: String, _ help: String, _ labels: [String], isWritten: Bool
+    ) -> String {
+        let name = name.hasPrefix("process_") ? name : "grepvine_" + name
+        declarations.append(Declaration(name: name, kind: kind, help: help, labels: labels))
+        if isWritten { text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n" }
+        return name
+    }
+
+    private mutating func sample(_ name: String, _ labels: String, _ value: String) {
+        text += labels.isEmpty ? "\(name) \(value)\n" : "\(name){\(labels)} \(value)\n"
+    }
+
+    private mutating func buckets(
+        _ name: String, _ labels: String, _ bounds: [String], _ counts: [UInt64], _ sum: String,
+        _ total: UInt64
+    ) {
+        let start = "\(name)_bucket{\(labels)\(labels.isEmpty ? "" : ",")le=\""
+        for (bound, count) in zip(bounds, counts) {
+            text += start
+            text += bound
+            text += "\"} \(count)\n"
+        }
+        text += "\(start)+Inf\"} \(total)\n"
+        sample("\(name)_sum", labels, sum)
+        sample("\(name)_count", labels, "\(total)")
+    }
+
+    private static let bounds = LatencyHistogram().cumulativeCounts.map {
+        seconds(Int128($0.microseconds) * 1000)
+    }
+
+    /// Returns a time that is not negative as an exact decimal number of seconds.
+    static func seconds(_ nanoseconds: Int128) -> String {
+        let (whole, rest) = nanoseconds.quotientAndRemainder(dividingBy: 1_000_000_000)
+        var fraction = String(rest + 1_000_000_000).dropFirst()
+        while fraction.last == "0" { fraction.removeLast() }
+        return fraction.isEmpty ? "\(whole)" : "\(whole).\(fraction)"
+    }
+
+    private static func joined(_ labels: [String], _ values: [String]) -> String {
+        precondition(labels.count == values.count, "the labels \(labels) have values \(values)")
+        return zip(labels, values).map { "\($0)=\"\(escaped($1))\"" }.joined(separator: ",")
+    }
+
+    /// Escapes the value of a label, such as the name of a node.
+    private static func escaped(_ value: String) -> String {
+        var text = ""
+        for scalar in value.unicodeScalars {
+            if scalar == "\\" || scalar == "\"" || scalar == "\n" { text += "\\" }
+            text.unicodeScalars.append(scalar == "\n" ? "n" : scalar)
+        }
+        return text
+    }
+}
