@@ -20,6 +20,8 @@ PREFIX ?= /usr/local
 # Package.swift then treats warnings as errors, and inlines the client's modules too.
 export WARNINGS_AS_ERRORS = 1
 export INLINE_GREPVINE_CLIENT = 1
+# The optimised tests and the simulator need the planted bugs. Only `make dist` omits them.
+export PLANTED_BUGS = 1
 export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
@@ -69,9 +71,11 @@ release-all: deps
 install: release ## install the binary, manual page and shell completions under PREFIX
 	Scripts/install.sh "$(RELEASED)/grepvine" "$(DESTDIR)$(PREFIX)"
 
-dist: release ## build the release archive, the Debian package and their checksums in dist/
+dist: deps ## build the release archive, the Debian package and their checksums in dist/
 	@Scripts/install-packages.sh binutils dpkg-dev libdeflate-tools
-	Scripts/dist.sh "$(RELEASED)" dist
+	@PLANTED_BUGS=0 Scripts/build.sh "the binary without planted bugs" $(RELEASE_FLAGS) \
+		--scratch-path .build/dist --product grepvine
+	Scripts/dist.sh .build/dist/release dist
 
 test: build ## test all modules and a real cluster in the debug build; ONLY=REGEX selects any tests
 	@$(if $(ONLY),LONG_TESTS=1) Tests/Tools/test.sh $(DEBUG_PRODUCTS)/grepvinePackageTests.xctest \

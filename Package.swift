@@ -34,6 +34,11 @@ let inlining: [SwiftSetting] = {
 /// A dependent of `GrepvineClient` compiles no target with unsafe flags, unless it asks for them.
 let clientInlining = Context.environment["INLINE_GREPVINE_CLIENT"] == nil ? [] : inlining
 
+/// The simulator's planted bugs are compiled into debug builds, so that `swift test` has them, and
+/// into optimised builds only on request.
+let plantedBugs = SwiftSetting.define(
+    "PLANTED_BUGS", Context.environment["PLANTED_BUGS"] == "1" ? nil : .when(configuration: .debug))
+
 /// Makes regular expressions up to five times as fast in a debug build.
 /// Optimising the module as a whole is quicker than file by file. With `-num-threads`, the compiler
 /// still writes an object for each file, as SwiftPM expects.
@@ -132,7 +137,7 @@ let package = Package(
                 "GrepvineReports", "GrepvineClient", "GrepvineCompression", "CPOSIX", "CLinux",
                 "CZlib",
             ]),
-        library("Replication", below + ["GrepvineScan"], with: inlining),
+        library("Replication", below + ["GrepvineScan"], with: inlining + [plantedBugs]),
         library("Queries", replication, with: inlining),
         library("Services", replication, with: inlining),
         library("Engine", features, with: inlining),

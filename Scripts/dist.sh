@@ -21,9 +21,14 @@ built_in_libraries='libzstd liblz4'
 fail() { echo "dist: $*" >&2; exit 1; }
 
 command -v dpkg-deb >/dev/null || fail "a release can be built only on Debian or a derivative"
-[ -s "$objects" ] || fail "$objects is missing; build with \`make release\` and Swift 6.3"
+[ -s "$objects" ] || fail "$objects is missing; build with \`make dist\` and Swift 6.3"
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
+
+# The type PlantedBugs has this property only in a build that can enable a bug.
+xargs nm --defined-only --quiet <"$objects" >"$scratch/symbols"
+grep -q PlantedBugs "$scratch/symbols" || fail "cannot tell whether the build has planted bugs"
+! grep -q bugToEnable "$scratch/symbols" || fail "the build has planted bugs; use \`make dist\`"
 
 # link FILE FLAG...: links and strips the binary, and checks that it is independent of this machine.
 link() {

@@ -96,7 +96,7 @@ def build_products(commit):
         with locked(WORK / "lock"):
             if not products.exists():
                 subprocess.run(["make", "release-all"], check=True)
-                subprocess.run(["make", "--old-file=release", "dist"], check=True)
+                subprocess.run(["make", "dist"], check=True)
                 require_checked_out(commit)
                 copy_products(products)
     return products.resolve()

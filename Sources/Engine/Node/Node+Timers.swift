@@ -107,7 +107,7 @@ extension Node {
         if tombstoneGC.isPollDue(&context, replica) {
             tombstoneGC.startPoll(from: watermark, &context, &replica)
         }
-        if context.configuration.plantedBug == .ageBasedPurge {
+        if context.configuration.plantedBugs.contains(.ageBasedPurge) {
             tombstoneGC.purgeByAge(&context, &replica)
         }
         antiEntropy.scrub(&context, &replica)

@@ -149,7 +149,8 @@ package struct Node: ~Copyable {
         if configuration.startsInRecovery, let topology = state.topology {
             context.distrust(&persisted, in: topology)
         }
-        persisted?.discardAfterLostRecords(in: state.topology, plantedBug: configuration.plantedBug)
+        persisted?.discardAfterLostRecords(
+            in: state.topology, plantedBugs: configuration.plantedBugs)
         if let persisted { replica.restore(persisted, &context) }
         start(with: state.topology)
         dispatchEvents()

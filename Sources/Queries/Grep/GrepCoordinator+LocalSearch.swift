@@ -88,7 +88,7 @@ extension GrepCoordinator {
         {
             skipped.unavailable.insert(partition)
         }
-        guard context.configuration.plantedBug != .staleSearches else { return skipped }
+        guard !context.configuration.plantedBugs.contains(.staleSearches) else { return skipped }
         if isAlone, !message.allowsStale, replica.partitions.behindCount > 0 {
             for partition in message.partitions.elements
             where replica.state(of: partition, context) == .catchingUp

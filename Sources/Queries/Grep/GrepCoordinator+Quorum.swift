@@ -13,9 +13,9 @@ extension GrepCoordinator {
     package var clientStreamCount: Int { streams.values.count { $0.confirming == nil } }
 
     private static func quorum(
-        of partition: Partition, _ topology: Topology, _ bug: NodeConfiguration.PlantedBug?
+        of partition: Partition, _ topology: Topology, _ bugs: PlantedBugs
     ) -> Int {
-        bug == .singleReplicaGreps ? 1 : topology.repliesNeeded(at: .quorum, for: partition)
+        bugs.contains(.singleReplicaGreps) ? 1 : topology.repliesNeeded(at: .quorum, for: partition)
     }
 
     /// Picks the live owners that each partition needs to complete its quorum. Also returns the
@@ -34,7 +34,7 @@ extension GrepCoordinator {
         var missing = PartitionSet()
         for partition in elements {
             let voters = stream.voters(of: partition, in: topology, ignoring: replaced)
-            let quorum = Self.quorum(of: partition, topology, context.configuration.plantedBug)
+            let quorum = Self.quorum(of: partition, topology, context.configuration.plantedBugs)
             let count = max(0, quorum - voters.count)
             if !owners.assign(partition, count: count, isAlone: false, except: voters) {
                 missing.insert(partition)
@@ -63,9 +63,9 @@ extension GrepCoordinator {
         of id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) -> Bool {
         guard let topology = context.topology else { return false }
-        let bug = context.configuration.plantedBug
+        let bugs = context.configuration.plantedBugs
         streams[id]?.fillWindow(in: topology) {
-            bug == .unconfirmedHits ? 0 : Self.quorum(of: $0, topology, bug)
+            bugs.contains(.unconfirmedHits) ? 0 : Self.quorum(of: $0, topology, bugs)
         }
         guard let window = streams[id]?.window, !window.isEmpty else { return false }
         let hits = window.unconfirmed

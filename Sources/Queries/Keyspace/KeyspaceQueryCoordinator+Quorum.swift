@@ -125,7 +125,7 @@ extension KeyspaceQueryCoordinator {
         let isVoter = canVote(on: partition, allowsStale: attempt.allowsStale, context, replica)
         var owners = isVoter ? [context.id] : []
         let needed =
-            context.configuration.plantedBug == .singleOwnerListings
+            context.configuration.plantedBugs.contains(.singleOwnerListings)
             ? 1 : context.repliesNeeded(at: .quorum, for: partition)
         for owner in context.topology?.owners(of: partition) ?? []
         where owners.count < needed && owner != context.id && context.isReachable(owner) {

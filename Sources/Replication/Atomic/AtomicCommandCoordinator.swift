@@ -258,7 +258,8 @@ package struct AtomicCommandCoordinator {
         _ requestID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let pending = forwarded[requestID], pending.state == .sent else { return }
-        guard !pending.queued.isRepeatable, context.configuration.plantedBug != .repeatedCommands
+        guard !pending.queued.isRepeatable,
+            !context.configuration.plantedBugs.contains(.repeatedCommands)
         else { return retry(requestID, &context, &replica) }
         enter(.abandoned, requestID)
         fence(pending, &context)

@@ -160,7 +160,7 @@ extension OrphanChunkCollector {
     ) {
         let names = names.filter { !replica.pinnedChunks.mustKeep($0, of: key) }
         guard !names.isEmpty, context.isSoleOwner || context.time.isKnown,
-            context.configuration.plantedBug != .leakedChunks
+            !context.configuration.plantedBugs.contains(.leakedChunks)
         else { return }
         // A rewrite in flight proves nothing about chunks that are newer than its ballot.
         let isConfirming = suspected[key] != nil

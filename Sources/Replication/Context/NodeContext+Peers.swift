@@ -21,7 +21,7 @@ extension NodeContext {
     /// Whether a request that was routed in `epoch` went to the owners that this node knows for the
     /// partition (rule M1). A node that is behind the sender cannot tell.
     package func admits(epoch: UInt64, for partition: Partition) -> Bool {
-        epoch == self.epoch || configuration.plantedBug == .uncheckedEpochs
+        epoch == self.epoch || configuration.plantedBugs.contains(.uncheckedEpochs)
             || epoch < self.epoch && epoch >= topology?.changedAt(partition) ?? 0
     }
 

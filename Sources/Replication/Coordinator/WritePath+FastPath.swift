@@ -78,7 +78,7 @@ extension WritePath {
             source.value.count <= Self.maxFastPathValueSize || delta != nil,
             fastPath.count < context.configuration.limits.maxPendingOperations / 4,
             fastPath.bytes + generalPath.bytes < context.configuration.limits.maxPendingBytes / 2,
-            context.configuration.plantedBug != .equalVersionDifferentBytes
+            !context.configuration.plantedBugs.contains(.equalVersionDifferentBytes)
         else { return false }
         let isLocalOwner = context.isOwner(of: hash.partition)
         let others = isLocalOwner ? owners - 1 : owners

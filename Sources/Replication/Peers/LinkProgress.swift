@@ -33,7 +33,7 @@ extension NodeContext {
     }
 
     package mutating func recordDelivery(at index: Int) {
-        guard configuration.plantedBug != .fixedDeadlines else { return }
+        guard !configuration.plantedBugs.contains(.fixedDeadlines) else { return }
         peers.all[index].link.deliversUntil = now.instant + timeouts.retry * 4
     }
 

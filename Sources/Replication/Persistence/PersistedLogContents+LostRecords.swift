@@ -34,18 +34,18 @@ extension PersistedLogContents {
     /// Prepares a log that may have lost any of its unsynced records for loading: it ends the log
     /// at the first lost record, and withholds the roots that lack chunks.
     package mutating func discardAfterLostRecords(
-        in topology: Topology?, plantedBug: NodeConfiguration.PlantedBug?
+        in topology: Topology?, plantedBugs: PlantedBugs
     ) {
         guard mayLackUnsyncedRecords, let checkpoint else { return }
         let metadata = checkpoint.metadataRecords.compactMap(MetadataRecord.init(decoding:))
         var dead = segments.map { DeadRecordBitmap(words: checkpoint.deadRecords[$0.serial] ?? []) }
-        for case .logEnd(let position) in metadata where plantedBug != .recordsAfterGaps {
+        for case .logEnd(let position) in metadata where !plantedBugs.contains(.recordsAfterGaps) {
             let prefix = LogPrefix(of: segments, after: position)
             dead = zip(segments, dead).map { prefix.addingRest(of: $0, to: $1) }
         }
         // An intact log has all that the node acknowledged, so the chunks of its roots are on disk
         // at a quorum. A sole owner logs chunks before their root, so its prefix is complete.
-        if let topology, !isIntact, plantedBug != .rootsWithoutChunks {
+        if let topology, !isIntact, !plantedBugs.contains(.rootsWithoutChunks) {
             let replicated = Partition.all.filter { topology.establishedOwners(of: $0).count > 1 }
             var horizons = PurgeHorizonTable()
             for case .horizon(let entry) in metadata { horizons.restore(entry) }

@@ -84,7 +84,7 @@ extension PersistenceState {
         if case .evictionsUpTo(let end)? = loggedEvictions { store.raiseEvictionFloors(upTo: end) }
         if isIntact { context.progress.trustLog() }
         if persisted.mayLackUnsyncedRecords || checkpoint?.isComplete == false,
-            context.configuration.plantedBug != .receivedRootsWithoutChunks
+            !context.configuration.plantedBugs.contains(.receivedRootsWithoutChunks)
         {
             withheld.start(afterRestartAt: context.now.instant)
         }

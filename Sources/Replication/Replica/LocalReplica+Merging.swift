@@ -30,7 +30,7 @@ extension LocalReplica {
         admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         var record = record
-        if context.configuration.plantedBug == .equalVersionDifferentBytes {
+        if context.configuration.plantedBugs.contains(.equalVersionDifferentBytes) {
             Self.corruptValue(&record)
         }
         return record.withUnsafeBytes { bytes in
@@ -106,7 +106,7 @@ extension LocalReplica {
     ) -> Bool {
         moves.historyStart(of: partition).map { timestamp > $0 } ?? true
             || context.topology?.move(of: partition)?.destination == context.id
-            || context.configuration.plantedBug == .nodeWideHistory
+            || context.configuration.plantedBugs.contains(.nodeWideHistory)
     }
 
     /// Returns the reply to a write when a newer version is stored. If this replica held the

@@ -31,7 +31,7 @@ extension LocalReplica {
             firstBallot.clock > horizons.horizon(of: hash.partition)
         else { return false }
         guard partitions.countsForQuorum(hash.partition) else { return true }
-        guard context.configuration.plantedBug != .forgottenPromises else { return true }
+        guard !context.configuration.plantedBugs.contains(.forgottenPromises) else { return true }
         return recordPromise(promise, on: key, hash, context)
     }
 

@@ -83,7 +83,7 @@ extension LocalReplica {
         // deleted a newer value and purged its tombstone.
         if record?.isTombstone ?? true, let limit = store.evictionLimit(of: key, partition),
             limit >= record?.clock ?? horizons[partition].stable,
-            context.configuration.plantedBug != .forgottenEvictions
+            !context.configuration.plantedBugs.contains(.forgottenEvictions)
         {
             return .evicted(upTo: limit, isRecovering: isRecovering)
         }

@@ -53,7 +53,7 @@ extension LocalReplica {
     ) -> WriteCoordinator.Reply {
         guard context.isOwner(of: hash.partition) else { return .notOwner(epoch: context.epoch) }
         if horizons.rejects(record.clock, in: hash.partition), !mayPassHorizon(record, hash),
-            context.configuration.plantedBug != .replayAfterPurge
+            !context.configuration.plantedBugs.contains(.replayAfterPurge)
         {
             return belowHorizonReply(record, hash, expected: expected, &context)
         }
@@ -99,7 +99,7 @@ extension LocalReplica {
         case .superseded(let version):
             // A preempted ballot must not get its promise back after this rejection.
             if promise != nil { endPromises(by: record, hash) }
-            return context.configuration.plantedBug == .countSupersededAsAck
+            return context.configuration.plantedBugs.contains(.countSupersededAsAck)
                 ? .accepted : supersededReply(record, by: version, context)
         case .overloaded:
             context.metrics.overloaded += 1

@@ -112,7 +112,7 @@ public struct NodeConfiguration: Sendable {
     /// The files that the HTTP port serves below `/ui/`, by name. Empty in an embedded node.
     package var webConsoleFiles: [String: [UInt8]] = [:]
     /// A deliberate bug, used to verify that the simulator's checks detect it.
-    package var plantedBug: PlantedBug?
+    package var plantedBugs = PlantedBugs()
     /// The settings that `config show` prints for a running node, in order.
     package var settings: [SettingReport] = []
 

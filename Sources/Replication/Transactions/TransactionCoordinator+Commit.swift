@@ -21,7 +21,7 @@ extension TransactionCoordinator {
         }
         guard records.count > 1 else { return commit(id, &context, &replica) }
         guard context.isSoleOwner else { return reserveSpace(for: id, &context, &replica) }
-        guard context.configuration.plantedBug != .unbatchedTransactions else {
+        guard !context.configuration.plantedBugs.contains(.unbatchedTransactions) else {
             transactions[id]?.unwritten = records[...]
             return writeStep(.writing, of: id, &context)
         }
@@ -38,7 +38,8 @@ extension TransactionCoordinator {
         guard let records = transactions[id]?.records else { return }
         transactions[id]?.unwritten = records[...]
         // A transaction that writes one key is atomic without a commit record.
-        guard records.count > 1, context.configuration.plantedBug != .partialTransactions else {
+        guard records.count > 1, !context.configuration.plantedBugs.contains(.partialTransactions)
+        else {
             return writeStep(.writing, of: id, &context)
         }
         writeCommitRecord(of: id, &context, &replica)

@@ -49,7 +49,7 @@ extension ClusterView {
     /// changes. The new plan then includes the moves that are left.
     var allowsNewPlan: Bool {
         guard topology.plan != nil else { return true }
-        return plantedBug != .blockedJoins
+        return !plantedBugs.contains(.blockedJoins)
             && blockers.contains { $0.isOutOfSpace || downFor[$0.id] != nil }
     }
 

@@ -18,7 +18,7 @@ extension ClusterView {
         if !force { try requireOtherCopies(without: Set(ids)) }
         var draft = TopologyDraft(topology)
         for id in ids { draft.remove(id) }
-        for partition in Partition.all where plantedBug == .forgottenRemovals {
+        for partition in Partition.all where plantedBugs.contains(.forgottenRemovals) {
             draft.begin(.catchUp, of: partition)
             draft.finishMove(of: partition)
         }

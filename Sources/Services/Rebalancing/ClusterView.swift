@@ -20,14 +20,14 @@ package struct ClusterView {
     var renamed: [NodeID: String] = [:]
     /// The flags of the members that have reported them, until the cluster has settings.
     var flagValues: [NodeID: [String: String]] = [:]
-    var plantedBug: NodeConfiguration.PlantedBug?
+    var plantedBugs = PlantedBugs()
 
     init(_ topology: Topology) { self.topology = topology }
 
     init(_ topology: Topology, reports: [NodeID: RebalanceReport], _ context: borrowing NodeContext)
     {
         (self.topology, self.reports) = (topology, reports)
-        plantedBug = context.configuration.plantedBug
+        plantedBugs = context.configuration.plantedBugs
         for member in topology.members {
             let seen = context.gossip.member(member.id)
             if let seen, seen.name != member.name { renamed[member.id] = seen.name }

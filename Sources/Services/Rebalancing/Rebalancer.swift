@@ -176,7 +176,8 @@ package struct Rebalancer {
             context.configuration.rebalance.autoRemoveAfter != nil
             && view(context)?.canRemoveUnreachableMembers == true
         autoRemoval.update(
-            isRemovalPossible: isPossible || context.configuration.plantedBug == .countedIsolation,
+            isRemovalPossible: isPossible
+                || context.configuration.plantedBugs.contains(.countedIsolation),
             at: context.now.instant, maxInterval: context.timeouts.operation)
         expireChanges(&context)
     }

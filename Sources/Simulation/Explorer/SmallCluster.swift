@@ -107,7 +107,8 @@ final class SmallCluster {
         (configuration.cluster, configuration.name) = ("explored", Self.members[node].name)
         configuration.address = Self.members[node].address
         configuration.seeds = Self.members.prefix(schedule.nodes).map(\.address)
-        (configuration.replicas, configuration.plantedBug) = (schedule.replicas, plantedBug)
+        configuration.replicas = schedule.replicas
+        configuration.plantedBugs = PlantedBugs(plantedBug)
         configuration.timeouts.retry = .milliseconds(Self.retry)
         configuration.timeouts.operation = .milliseconds(Self.operationTimeout)
         configuration.limits.allowsFastPath = !schedule.options.contains(.unbatched)
@@ -142,7 +143,7 @@ final class SmallCluster {
             Node(
                 configuration: configuration(of: node), state: states[node],
                 seed: states[node].bootEpoch << 8 | UInt64(node), now: clocks(of: node),
-                segmentLog: disks[node], persisted: disks[node]?.read(bug: nil)))
+                segmentLog: disks[node], persisted: disks[node]?.read(bugs: PlantedBugs())))
         processes[node] = process
         disks[node]?.writeCheckpoint(of: &process.node, leavesFiles: false)
         for link in links where link.source == node || link.target == node { connect(link) }

@@ -53,7 +53,7 @@ final class NearCacheWorkload {
         {
             checker.observe(entry.version, of: key, by: call.client)
         }
-        guard call.client < clients.count, plantedBug != .cachedOwnWrites || request.isRead
+        guard call.client < clients.count, !plantedBugs.contains(.cachedOwnWrites) || request.isRead
         else { return }
         clients[call.client].cache.complete(effect, response: response)
     }
@@ -90,9 +90,7 @@ final class NearCacheWorkload {
         transmit(.response(response, number: number, time, link), on: link)
     }
 
-    private var plantedBug: NodeConfiguration.PlantedBug? {
-        simulator.machines[0].configuration.plantedBug
-    }
+    private var plantedBugs: PlantedBugs { simulator.machines[0].configuration.plantedBugs }
 
     /// After a pause the lookups come first, because a caller can run before the event loop does.
     private func takeTurn(_ client: SimulatedNearCache) {
@@ -175,12 +173,9 @@ final class NearCacheWorkload {
                 + " \(update.dropsAll ? "all" : "\(update.keys)"),"
                 + " current \((instant - update.currentAt).wholeMilliseconds) ms ago"
         }
-        switch plantedBug {
-        case .lostInvalidations where simulator.areFaultsEnabled: update.keys = []
-        case .confirmationsOnArrival: update.currentAt = instant
-        case .needlessInvalidations: update.dropsAll = true
-        default: break
-        }
+        if plantedBugs.contains(.lostInvalidations), simulator.areFaultsEnabled { update.keys = [] }
+        if plantedBugs.contains(.confirmationsOnArrival) { update.currentAt = instant }
+        if plantedBugs.contains(.needlessInvalidations) { update.dropsAll = true }
         clients[link.client].cache.apply(update, from: link.session)
         if case .invalidations = response { poll(on: link) }
     }

@@ -125,7 +125,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     }
 
     /// Returns the persisted state that a restarting node loads.
-    func read(bug: NodeConfiguration.PlantedBug?) -> PersistedLogContents? {
+    func read(bugs: PlantedBugs) -> PersistedLogContents? {
         (writtenEnd, syncedEnd) = (nil, nil)
         guard let checkpoint else { return nil }
         files = files.filter { !checkpoint.isObsolete($0.key) && !$0.value.bytes.isEmpty }
@@ -136,7 +136,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
             segment.buffer.copyBytes(from: file.bytes)
             return PersistedSegment(serial: serial, segment: segment)
         }
-        if bug == .unsyncedDictionaries, mayLackUnsyncedRecords {
+        if bugs.contains(.unsyncedDictionaries), mayLackUnsyncedRecords {
             segments.removeAll { $0.dictionary != nil }
         }
         return PersistedLogContents(

@@ -112,7 +112,7 @@ final class SimulatedProcess {
         self.vault = vault
         node = Node(
             configuration: configuration, state: state, seed: seed, now: now, segmentLog: records,
-            persisted: records?.read(bug: configuration.plantedBug))
+            persisted: records?.read(bugs: configuration.plantedBugs))
     }
 
     func endSlicesAtRandom(seed: UInt64) {

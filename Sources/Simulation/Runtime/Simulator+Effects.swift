@@ -48,7 +48,9 @@ extension Simulator {
             failSync(of: machine, process)
             return false
         }
-        if machine.configuration.plantedBug != .repliesBeforePersist { wal.write(&process.node) }
+        if !machine.configuration.plantedBugs.contains(.repliesBeforePersist) {
+            wal.write(&process.node)
+        }
         // A disk with a backlog of unsynced writes is slow to write a checkpoint.
         if process.node.replica.needsCheckpoint(process.node.context),
             !wal.defersSyncs || random.oneIn(8)

@@ -101,7 +101,7 @@ extension Simulator {
     func failSync(of machine: SimulatedMachine, _ process: SimulatedProcess) {
         log { "sync of n\(machine.index) fails" }
         failedSyncs += 1
-        let hasBug = machine.configuration.plantedBug == .checkpointAfterFailedSync
+        let hasBug = machine.configuration.plantedBugs.contains(.checkpointAfterFailedSync)
         machine.wal?.failSync(of: &process.node, writesCheckpoint: hasBug)
         crash(machine.index)
         let pause = Int64.random(in: 50...500, using: &random) * 1_000_000

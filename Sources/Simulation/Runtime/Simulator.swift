@@ -92,7 +92,7 @@ final class Simulator {
         var machines: [SimulatedMachine] = []
         for index in 0..<plan.machineCount {
             var configuration = plan.configuration(of: index, addresses: addresses)
-            configuration.plantedBug = options.plantedBug
+            configuration.plantedBugs = PlantedBugs(options.plantedBug)
             configuration.tracing.sampleRatio = 1
             let id = NodeID(high: random.next(), low: random.next())
             machines.append(

@@ -137,7 +137,7 @@ enum DataCommands {
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
         guard keyCount > 1, keyCount <= Transaction.maxKeys, level != .one,
             arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize,
-            node.context.configuration.plantedBug != .separateWrites
+            !node.context.configuration.plantedBugs.contains(.separateWrites)
         else { return false }
         var transaction = Transaction(.command(arguments.map { Array($0) }))
         transaction.writeLevel = level == .all ? .all : .quorum

@@ -132,7 +132,8 @@ extension ChangeStream {
         if sources[index].coverage != nil { addWitnesses(in: topology) }
         let hasLapsed = context.now.wall - readAt >= context.timeouts.journalRetention
         sources[index].begin(batch, clock: clock, isStart: isStarting, hasLapsed: hasLapsed)
-        if context.configuration.plantedBug == .clockedWitnesses, context.now.wall < readAt {
+        if context.configuration.plantedBugs.contains(.clockedWitnesses), context.now.wall < readAt
+        {
             sources[index].becomeWitness(of: PartitionSet(Array(Partition.all)))
         }
         review.due = .start

@@ -81,7 +81,7 @@ extension ChangeStream {
             if !candidate.isUnsearched { earlier[candidate.fingerprint] = rank }
             if candidate.source == nil || delivered.isComplete(for: rank.version) {
                 prepare(candidate, context)
-            } else if context.configuration.plantedBug == .droppedLateChanges {
+            } else if context.configuration.plantedBugs.contains(.droppedLateChanges) {
                 candidate.stage = .dropped
             } else {
                 candidate.stage = .inspecting
@@ -104,7 +104,7 @@ extension ChangeStream {
         switch item.content {
         case .batchStart(let batch, let clock):
             if let index { begin(batch, clock: clock, at: index, in: topology, context) }
-            if batch.followsHole, context.configuration.plantedBug == .needlessGaps {
+            if batch.followsHole, context.configuration.plantedBugs.contains(.needlessGaps) {
                 emit(.gap(GrepvineGap(reason: .lost, partitions: 1)), &context)
             }
         case .batchEnd(let batch):
@@ -135,7 +135,7 @@ extension ChangeStream {
         let rank = StateRank(candidate.state, countsExpiry: countsExpiry)
         if candidate.source != nil || delivered.isSparse
             || openedAt - rank.version.clock.wall < Self.recentAge,
-            context.configuration.plantedBug != .forgottenDeliveries
+            !context.configuration.plantedBugs.contains(.forgottenDeliveries)
         {
             delivered.insert(rank, of: candidate.fingerprint)
         }

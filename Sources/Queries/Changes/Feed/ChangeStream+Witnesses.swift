@@ -112,7 +112,9 @@ extension ChangeStream {
             let all = PartitionSet(Array(Partition.all))
             for index in sources.indices { sources[index].becomeWitness(of: all) }
             let gap = GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: lost)
-            if context.configuration.plantedBug != .silentGaps { emit(.gap(gap), &context) }
+            if !context.configuration.plantedBugs.contains(.silentGaps) {
+                emit(.gap(gap), &context)
+            }
         }
         probes.isWanted =
             lost == 0

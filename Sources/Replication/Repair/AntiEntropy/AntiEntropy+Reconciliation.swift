@@ -260,7 +260,7 @@ extension AntiEntropy {
         update(id.peer) {
             $0.recordDifferences(ours.count + theirs.count, in: partitions)
         }
-        if context.configuration.plantedBug == .absenceDeletes {
+        if context.configuration.plantedBugs.contains(.absenceDeletes) {
             deleteMissingOnPeer(ours, id, &replica)
         }
         let offered = Array(ours.prefix(AntiEntropyFetchMessage.maxEntries))

@@ -76,7 +76,7 @@ package struct LocalMoves {
                 historyStarts[partition] = context.clockForClients
             }
         }
-        guard context.configuration.plantedBug != .keptPartitions else { return }
+        guard !context.configuration.plantedBugs.contains(.keptPartitions) else { return }
         obsolete = Partition.all.filter { !context.isOwner(of: $0) && !learning.contains($0) }
     }
 

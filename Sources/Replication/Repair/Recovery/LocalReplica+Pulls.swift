@@ -48,7 +48,8 @@ extension LocalReplica {
     private func isDraining(for request: RecoveryPullMessage, _ context: borrowing NodeContext)
         -> Bool
     {
-        guard request.purpose == .catchUp, context.configuration.plantedBug != .undrainedPromises,
+        guard request.purpose == .catchUp,
+            !context.configuration.plantedBugs.contains(.undrainedPromises),
             let limit = moves.drainLimit(of: request.partition)
         else { return false }
         return promises.hasPromise(in: request.partition, upTo: limit)

@@ -79,7 +79,7 @@ extension ReplicaRecovery {
     /// Retries the moves that have failed. Must be called periodically.
     package mutating func tickMoves(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         if moves.postponed.isEmpty { moves.avoidedSources = [] }
-        if !moves.isOutOfSpace || context.configuration.plantedBug != .abandonedMoves {
+        if !moves.isOutOfSpace || !context.configuration.plantedBugs.contains(.abandonedMoves) {
             moves.postponed = PartitionSet()
         }
         syncCatchUps(&replica)
@@ -166,7 +166,7 @@ extension ReplicaRecovery {
         let candidates = sources(among: owners, preferring: leaving, context)
             .filter { !done.contains($0) }
         if let leaving, candidates.first == leaving { needed = max(needed, 1) }
-        if context.configuration.plantedBug == .singleSource {
+        if context.configuration.plantedBugs.contains(.singleSource) {
             return done.isEmpty ? candidates.last.map { [$0] } : []
         }
         return candidates.count >= needed ? Array(candidates.prefix(max(0, needed))) : nil

@@ -337,7 +337,7 @@ extension ReplicaRecovery {
         // its limit. Quorums depend on it, unlike on a node to which the partition is only moving.
         let mayUseReserve =
             (pull.purpose == .recovery || context.isEstablishedOwner(of: partition))
-            && context.configuration.plantedBug != .unreservedRecovery
+            && !context.configuration.plantedBugs.contains(.unreservedRecovery)
         guard
             let merged = replica.mergeCopies(
                 records, from: HorizonList(partition, message.horizon), collectingKeyHashes: true,

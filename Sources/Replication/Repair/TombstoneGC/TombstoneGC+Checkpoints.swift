@@ -23,7 +23,7 @@ extension TombstoneGC {
             UnsyncedJoin(
                 partition: partition, request: request, coordinator: coordinator, sequence: sequence
             ))
-        return context.configuration.plantedBug != .unsyncedPurges
+        return !context.configuration.plantedBugs.contains(.unsyncedPurges)
     }
 
     /// Reports the rounds that a checkpoint covers to their coordinators.

@@ -52,7 +52,7 @@ extension NodeContext {
     /// Releases the memory of a closed connection. Its waiting requests fail, which releases the
     /// requests behind them.
     package mutating func releaseMemory(of session: UInt64) {
-        guard configuration.plantedBug != .unreleasedClientMemory else { return }
+        guard !configuration.plantedBugs.contains(.unreleasedClientMemory) else { return }
         let failure = Failure(.unavailable, "the connection was closed; nothing was executed")
         for waiter in budget.releaseAll(of: session) {
             switch waiter.continuation {
