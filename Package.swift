@@ -99,7 +99,7 @@ let package = Package(
     targets: [
         // Pure: values in, values out.
         library("DistCore", safe: true, with: clientInlining),
-        library("JSON", ["GrepvineDistCore"], with: clientInlining),
+        library("JSON", ["GrepvineDistCore"], with: inlining),
         library(
             "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CMsgpack", "CVectors"],
             with: inlining),
@@ -118,7 +118,7 @@ let package = Package(
             with: inlining),
         library(
             "Transport",
-            ["GrepvineDistCore", "GrepvineJSON", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
+            ["GrepvineDistCore", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
             with: clientInlining),
         // Whole.
         library(
@@ -205,7 +205,8 @@ let package = Package(
         tests("Gossip", ["GrepvineGossip", "GrepvineDistCore"]),
         tests("Search", ["GrepvineSearch", "GrepvineDistCore", "GrepvineDocuments"]),
         tests("Storage", ["GrepvineStorage", "GrepvineDistCore", "CPOSIX", "CLinux"]),
-        tests("Transport", below + ["GrepvineServer", "CMsgpack", "CZlib"]),
+        tests(
+            "Transport", nodeModules + ["NodeTestSupport", "GrepvineServer", "CMsgpack", "CZlib"]),
         // Shared fixtures. Only a test target may use `@testable import` in every kind of build.
         .testTarget(
             name: "NodeTestSupport", dependencies: nodeModules + ["GrepvineScripting"],
@@ -227,7 +228,10 @@ let package = Package(
             exclude: ["seeds.txt", "Schedules"]),
         tests(
             "Cluster",
-            ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
+            [
+                "GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer",
+                "GrepvineReports",
+            ]),
         .testTarget(name: "TestSupport", swiftSettings: common),
         tests("Repository", []),
         tests(

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import GrepvineReports
 import GrepvineTransport
 import TestSupport
 import Testing

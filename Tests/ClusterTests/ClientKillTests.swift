@@ -1,3 +1,4 @@
+import GrepvineReports
 import GrepvineTransport
 import TestSupport
 import Testing

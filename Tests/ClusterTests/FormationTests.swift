@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineClient
+import GrepvineReports
 import GrepvineTransport
 import TestSupport
 import Testing

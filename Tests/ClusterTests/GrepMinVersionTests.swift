@@ -1,4 +1,5 @@
 import GrepvineClient
+import GrepvineReports
 import GrepvineTransport
 import TestSupport
 import Testing

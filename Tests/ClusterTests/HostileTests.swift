@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineClient
+import GrepvineReports
 import GrepvineTransport
 import TestSupport
 import Testing

@@ -1,6 +1,7 @@
 import Foundation
 import Glibc
 import GrepvineClient
+import GrepvineReports
 import GrepvineTransport
 import TestSupport
 import Testing

@@ -1,3 +1,4 @@
+import GrepvineReports
 import GrepvineTransport
 
 /// A minimal blocking Redis client.

@@ -1,4 +1,5 @@
 import Foundation
+import GrepvineReports
 import GrepvineTransport
 import TestSupport
 import Testing

@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineStorage
 import GrepvineTransport
 import TestSupport

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
+import GrepvineReports
 import GrepvineTransport
 import Testing
 

@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineStorage
 import GrepvineTransport
 import TestSupport

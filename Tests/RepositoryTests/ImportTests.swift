@@ -24,7 +24,7 @@ enum ImportGraph {
         "Compression": ["CCompression", "CZlib", "Synchronization"],
         "Search": json.union(["GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"]),
         "Storage": core.union(system).union(["GrepvineCompression"]),
-        "Transport": json.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
+        "Transport": core.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
         // Foundation is used only for JSON.
         "Client": core.union([
             "GrepvineTransport", "Synchronization", "FoundationEssentials", "Foundation",

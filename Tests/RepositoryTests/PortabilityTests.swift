@@ -3,7 +3,7 @@ import Testing
 /// Finds code in the client library that would not compile on another POSIX system (design decision
 /// 0101). `ImportTests` keeps the C library's modules out of its Swift targets.
 enum PortabilityCheck {
-    private static let swiftFolders = ["DistCore", "JSON", "Transport", "Client"]
+    private static let swiftFolders = ["DistCore", "Transport", "Client"]
     private static let cFolders = ["CPOSIX", "CMsgpack", "COpenSSL", "CZlib"]
 
     /// Prefixes of names that only Linux has. Some reach Swift through the headers of libraries.

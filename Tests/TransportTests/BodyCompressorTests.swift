@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineTransport
+@testable import NodeTestSupport
 
 @Suite struct BodyCompressorTests {
     private let text = Array(String(repeating: "the quick brown fox ", count: 200).utf8)

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import GrepvineTransport
+@testable import NodeTestSupport
 
 @Suite struct FrameTests {
     static let header = FrameHeader(

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 import Testing
 
 @testable import GrepvineJSON

@@ -3,6 +3,7 @@ import Testing
 
 @testable import GrepvineJSON
 @testable import GrepvineTransport
+@testable import NodeTestSupport
 
 @Suite("JSON")
 struct JSONTests {

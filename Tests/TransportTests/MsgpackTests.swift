@@ -1,6 +1,7 @@
 import Testing
 
 @testable import GrepvineTransport
+@testable import NodeTestSupport
 
 @Suite struct MsgpackTests {
     static func sample() -> [UInt8] {

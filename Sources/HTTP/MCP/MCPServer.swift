@@ -1,6 +1,6 @@
 import GrepvineDistCore
 package import GrepvineJSON
-package import GrepvineTransport
+import GrepvineTransport
 
 /// The Model Context Protocol without I/O (design decision 0112). It keeps no session, so a client
 /// may open with `server/discover`, with `initialize`, or with a call.

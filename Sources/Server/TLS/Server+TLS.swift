@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineHTTP
 import GrepvineReplication
 import GrepvineTransport
 

@@ -1,4 +1,5 @@
 import GrepvineFrontends
+import GrepvineReports
 import GrepvineTransport
 
 /// A simulated TCP connection between a Redis client and a node, with the production

@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
 import GrepvineReplication
+import GrepvineReports
 import GrepvineTransport
 
 /// A client that sends one burst of requests, and then does not read for a while.

@@ -1,3 +1,4 @@
+import GrepvineReports
 import GrepvineTransport
 
 /// Records the replies to Redis clients in the histories.

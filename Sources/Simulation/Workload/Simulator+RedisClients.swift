@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineReports
 import GrepvineStorage
 import GrepvineTransport
 

@@ -1,26 +1,7 @@
 package import GrepvineDistCore
-import GrepvineJSON
 
-/// Serialises the values of grep hits as JSON directly into an output buffer.
+/// Serialises the matches of grep hits as JSON directly into an output buffer.
 extension IOBuffer {
-    /// Appends `text` escaped for a JSON string, without the quotes. Returns false, and appends
-    /// nothing, if it is not valid UTF-8.
-    package mutating func append(escapingJSON text: UnsafeRawBufferPointer) -> Bool {
-        let start = count
-        var escaper = JSONStringEscaper(text)
-        while escaper.remaining > 0 {
-            let step = min(escaper.remaining, 1024)
-            let output = writer(reserving: step * JSONStringEscaper.maxExpansion)
-            commit(escaper.escape(step, to: output))
-        }
-        if escaper.isASCII { return true }
-        if String(validating: text.assumingMemoryBound(to: UInt8.self), as: UTF8.self) != nil {
-            return true
-        }
-        truncate(to: start)
-        return false
-    }
-
     /// Appends match ranges as an array of pairs. An empty pattern matches at every offset, so
     /// these can be most of a record.
     package mutating func append(json matches: HitLineReader.Matches) {

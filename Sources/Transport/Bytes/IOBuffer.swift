@@ -158,7 +158,7 @@ package struct IOBuffer: ~Copyable {
 
     /// Returns a pointer to at least `amount` writable bytes at the tail. Call `commit` with the
     /// number of bytes written.
-    mutating func writer(reserving amount: Int) -> UnsafeMutablePointer<UInt8> {
+    package mutating func writer(reserving amount: Int) -> UnsafeMutablePointer<UInt8> {
         reserve(amount)
         return (base.unsafelyUnwrapped + tail).assumingMemoryBound(to: UInt8.self)
     }

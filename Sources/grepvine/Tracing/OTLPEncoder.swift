@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineTransport
 
 /// Encodes spans as an `ExportTraceServiceRequest` in OTLP's JSON format.

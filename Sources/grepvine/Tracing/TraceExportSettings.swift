@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineHTTP
 import GrepvineServer
 import GrepvineTools
 import GrepvineTransport

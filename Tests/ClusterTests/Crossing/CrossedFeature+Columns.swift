@@ -1,4 +1,5 @@
 import Glibc
+import GrepvineReports
 import GrepvineTransport
 import Testing
 

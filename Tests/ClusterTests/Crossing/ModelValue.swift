@@ -1,3 +1,4 @@
+import GrepvineReports
 import GrepvineTransport
 
 /// A row of the crossing table: a data type in one of its two stored forms.

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineTransport
 import TestSupport
 import Testing

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineStorage
 import GrepvineTransport
 import TestSupport

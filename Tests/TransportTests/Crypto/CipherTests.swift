@@ -2,6 +2,8 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
+@testable import NodeTestSupport
+
 @Suite("Secret keys and the cipher")
 struct CipherTests {
     private static let key = SecretKey(UInt8(0)..<32)

@@ -2,6 +2,8 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
+@testable import NodeTestSupport
+
 /// Tests the fixed binary messages of the data path: intact, truncated at every byte, and
 /// corrupted.
 @Suite("Replica messages")

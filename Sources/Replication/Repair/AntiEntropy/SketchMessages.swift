@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// Starts an anti-entropy exchange, or requests more of the peer's sketch: a compact encoding of
 /// its record IDs, from which the sender decodes which records differ. The frame's request ID

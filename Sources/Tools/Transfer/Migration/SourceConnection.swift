@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineTransport
 
 /// The reason why a Redis server could not be read to the end.

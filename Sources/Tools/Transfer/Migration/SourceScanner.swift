@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineTransport
 
 /// A key that was found on the source, with the result of reading it.

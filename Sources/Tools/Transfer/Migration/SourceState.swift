@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineTransport
 
 /// The state of one Redis server, from INFO and CLUSTER NODES. A scan is complete only if this

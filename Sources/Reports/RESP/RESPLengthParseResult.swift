@@ -1,5 +1,6 @@
 /// The result of parsing a RESP length prefix: a decimal number followed by CRLF.
-enum RESPLengthParseResult {
+@usableFromInline
+package enum RESPLengthParseResult {
     case incomplete
     case invalid
     /// A valid length; `next` is the offset just past the CRLF. Every negative length is reported
@@ -7,12 +8,12 @@ enum RESPLengthParseResult {
     case length(Int, next: Int)
 
     /// The maximum number of digits in a length, enough for every command size limit.
-    private static let maxDigits = 10
+    @inlinable static var maxDigits: Int { 10 }
 
     /// Parses a length from `bytes[start..<end]`. Each byte is checked as it arrives, so an
     /// unterminated number is rejected after eleven digits.
-    @inline(__always)
-    static func parse(_ bytes: UnsafePointer<UInt8>, from start: Int, to end: Int)
+    @inlinable @inline(__always)
+    package static func parse(_ bytes: UnsafePointer<UInt8>, from start: Int, to end: Int)
         -> RESPLengthParseResult
     {
         var index = start
@@ -34,8 +35,8 @@ enum RESPLengthParseResult {
     }
 
     /// Handles the uncommon cases: a truncated, negative or malformed length.
-    @inline(never)
-    private static func parseSlowPath(
+    @usableFromInline @inline(never)
+    static func parseSlowPath(
         _ bytes: UnsafePointer<UInt8>, from start: Int, digitsEnd: Int, to end: Int
     ) -> RESPLengthParseResult {
         guard start < end else { return .incomplete }

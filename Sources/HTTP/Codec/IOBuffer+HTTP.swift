@@ -1,3 +1,5 @@
+package import GrepvineTransport
+
 /// Serialises HTTP responses directly into an output buffer.
 extension IOBuffer {
     /// Appends a complete response. With `isHead` (for a HEAD request), Content-Length is the size

@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// Schedules the anti-entropy comparisons between two replicas: soon after a difference, and with
 /// exponential backoff up to ten minutes while they agree (rule A1).
 package struct AntiEntropySchedule: Hashable, Sendable {

@@ -1,7 +1,9 @@
 import TestSupport
 import Testing
 
+@testable import GrepvineHTTP
 @testable import GrepvineTransport
+@testable import NodeTestSupport
 
 @Suite struct HTTPRequestTests {
     static let get =

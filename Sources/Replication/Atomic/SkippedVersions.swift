@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// The ranges of versions that recent Paxos rounds have skipped on a replica: those between the
 /// record that a round has read there and its ballot. A write in such a range must never count as
 /// held, because the round did not see it (rule C2).

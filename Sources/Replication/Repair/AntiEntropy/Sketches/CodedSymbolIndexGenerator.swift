@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// Generates the indexes of the coded symbols that an entry maps to. Symbol i is chosen with
 /// probability 1 / (1 + i/2), so symbol 0 always is ("Practical Rateless Set Reconciliation",
 /// SIGCOMM 2024). The entry itself is the seed, so both replicas generate the same sequence.

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReplication
 import TestSupport
 import Testing
 

@@ -1,3 +1,5 @@
+package import GrepvineTransport
+
 /// A strict, incremental parser of the request line and headers of HTTP/1.1. It rejects input that
 /// two servers could interpret differently (request smuggling).
 package struct HTTPHeadDecoder {

@@ -1,3 +1,5 @@
+import GrepvineReports
+
 /// Size limits for a RESP command. Declared lengths are checked before the data is buffered.
 package struct RESPLimits: Hashable, Sendable {
     package var maxArguments: Int

@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// Paxos acceptor state of one replica: the ballot that it promised for each key in phase 1
 /// (rule C2). The replica rejects writes with a version below the ballot until the proposer has
 /// written (phase 2) or a higher ballot takes over, so the value that the proposer read stays

@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// One cell of a rateless invertible Bloom lookup table (IBLT): the XOR and count of the entries
 /// mapped to it. Subtracting two replicas' symbols cancels their common entries, and a symbol with
 /// a single entry left reveals that entry.

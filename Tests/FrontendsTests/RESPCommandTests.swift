@@ -1,6 +1,8 @@
 import Testing
 
+@testable import GrepvineFrontends
 @testable import GrepvineTransport
+@testable import NodeTestSupport
 
 /// RESP input and the sequence of commands that it decodes to.
 struct CommandCase: Sendable, CustomTestStringConvertible {

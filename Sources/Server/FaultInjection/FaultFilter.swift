@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+package import GrepvineTransport
 
 /// Applies injected faults to a node's traffic with its peers: drops, duplicates or delays each
 /// message and counts the results. Performs no I/O.

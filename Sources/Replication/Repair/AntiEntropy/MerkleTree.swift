@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// A Merkle tree over the digests of the partitions that two replicas share, used for anti-entropy
 /// (rule A1). It has a root, 32 branches and one leaf per partition.
 ///

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineServer
 import GrepvineTransport
 import Testing
 

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+package import GrepvineTransport
 
 /// An incremental decoder of the framing of a request body: a length, or chunks (RFC 9112 §7.1).
 /// The content stays in the input buffer. Chunk extensions and trailers are checked and ignored.

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import GrepvineHTTP
 import TestSupport
 import Testing
 

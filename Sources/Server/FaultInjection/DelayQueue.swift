@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineTransport
 
 /// A size-limited queue (rule W6) of datagrams and frames delayed by fault injection, ordered by
 /// delivery time. Items with the same delivery time leave in FIFO order.

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import GrepvineDistCore
+@testable import GrepvineReplication
 
 @Suite("The versions that rounds have skipped")
 struct SkippedVersionsTests {

@@ -1,6 +1,8 @@
 import Testing
 
+@testable import GrepvineReports
 @testable import GrepvineTransport
+@testable import NodeTestSupport
 
 struct ReplyCase: Sendable, CustomTestStringConvertible {
     let wire: String
