@@ -16,7 +16,7 @@ FULL_SCAN = "[0-9]{3}-[0-9]{4}"
 
 def measure(options, stack, _):
     def load(test, *flags, rounds=1):
-        return comparison.resp_bench(
+        return comparison.proxy_bench(
             node, "--test", test, "--keys", options.keys, "--size", 1024, *flags, rounds=rounds)
 
     def greps(title, *flags):

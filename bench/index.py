@@ -5,14 +5,16 @@ ripgrep reads separate files, and their concatenation, which is its best case. c
 The last part measures what indexing costs writers.
 """
 
+import functools
 import os
 import pathlib
 import shutil
 import subprocess
 import timeit
 
-from harness import BINARY, HOST, Cluster, require
+from harness import Cluster, require
 from support import comparison
+from support.valkey import benchmark
 
 PATTERNS = [
     "no such text at all", "pthread_atfork", "math/bits", "(?i)out of memory", "func.*Reader",
@@ -66,14 +68,21 @@ def measure(options, stack, _):
         print(cluster.require("bench", "--seconds", 1, *(f"--grep={each}" for each in PATTERNS)))
     report_peers(options.tree, cluster.directory)
     stack.close()
-    on, off = (f"{HOST}:{start_node(stack, index).members[0].resp}" for index in ("on", "off"))
-    print(f"\n== SET with indexing on {on}, and without on {off}")
-    print(require(
-        BINARY, "bench", "--resp", f"{on},{off}", "--test", "set", "--pipeline", "1,16,64",
-        "--keys", options.keys, "--rounds", options.rounds, "--keep-keys", timeout=900))
+    nodes, rows = {index: start_node(stack, index).members[0] for index in ("on", "off")}, []
+
+    def rate(node, depth):
+        return [benchmark(node, depth, options.keys, 200_000 * min(depth, 8), "-t", "set",
+                          program="redis-benchmark")["rps"]]
+
+    for depth in 1, 16, 64:
+        on, off = comparison.alternate(options.rounds, {
+            index: functools.partial(rate, node, depth) for index, node in nodes.items()}).values()
+        rows.append([depth, *map(round, comparison.medians(on) + comparison.medians(off)),
+                     comparison.with_range(comparison.ratios(on, off))])
+    comparison.print_table("SET per second", ["pipeline", "indexing", "without", "ratio"], rows)
 
 
 if __name__ == "__main__":
     parser = comparison.argument_parser(__doc__, keys=1_000_000, rounds=5)
     parser.add_argument("--tree", default=f"{os.environ.get('CORPUS', 'corpus')}/tree")
-    comparison.run(parser.parse_args(), measure, "rg")
+    comparison.run(parser.parse_args(), measure, "rg", "redis-benchmark")

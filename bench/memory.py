@@ -9,17 +9,19 @@ import time
 
 from harness import Cluster
 from support import comparison
-from support.comparison import resp_bench, result_of
-from support.valkey import Valkey
+from support.valkey import Valkey, benchmark, fill
 
 
 def bytes_per_key(options, cluster):
     """Yields the resident bytes per key above the empty server's, after each workload."""
+    def overwrite(server, keys):
+        benchmark(server, 64, keys, options.writes, "-t", "set", program="redis-benchmark")
+
     [server] = cluster.members
     time.sleep(1)
     empty = server.resident_bytes()
-    for test in ["get", "--seconds", 1], ["set", "--seconds", options.seconds, "--skip-load"]:
-        result_of(resp_bench(server, "--keys", options.keys, "--pipeline", 64, "--test", *test))
+    for workload in fill, overwrite:
+        workload(server, options.keys)
         # Compaction and indexing must finish first.
         comparison.await_idle(cluster, 6, share=0.017)
         if not isinstance(cluster, Valkey):
@@ -38,10 +40,11 @@ def measure(options, *_):
             cluster.add()
             rows.append(["valkey", *bytes_per_key(options, cluster)])
     comparison.print_table(
-        f"Resident bytes per key with {options.keys:,} keys; overwritten for {options.seconds} s",
+        f"Resident bytes per key with {options.keys:,} keys; {options.writes:,} overwrites",
         ["", "loaded", "overwritten"], rows)
 
 
 if __name__ == "__main__":
-    parser = comparison.argument_parser(__doc__, keys=1_000_000, seconds=20)
-    comparison.run(parser.parse_args(), measure, *filter(shutil.which, ["valkey-server"]))
+    parser = comparison.argument_parser(__doc__, keys=1_000_000, writes=10_000_000)
+    comparison.run(
+        parser.parse_args(), measure, "redis-benchmark", *filter(shutil.which, ["valkey-server"]))

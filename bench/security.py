@@ -13,7 +13,7 @@ import functools
 from harness import BINARY, require
 from support import comparison
 from support.comparison import medians, start_nodes
-from support.valkey import Valkey
+from support.valkey import Valkey, benchmark
 
 TESTS = [("get", 1), ("set", 1), ("get", 16), ("set", 16)]
 # The server, its baseline, and their commands with pipeline depths.
@@ -36,41 +36,45 @@ def start_servers(stack, old):
     user = start_nodes(stack, BINARY, 1, "--tls", "accept", "--auth", "on", tls_dir=tls)
     user.require(
         "user", "add", "bench", "--role", "write", "--prefix", "team/", "--password-file", password)
+    secure = ["--tls", "--cacert", tls / "ca.pem", "--cert", tls / "admin.pem",
+              "--key", tls / "admin-key.pem"]
     servers = {
         "open": [start_nodes(stack, BINARY, 1)], "plain3": [start_nodes(stack, BINARY, 3)],
-        "user": [user, "--user", "bench", "--password-file", password],
-        "tls1": [start_nodes(stack, BINARY, 1, tls_dir=tls), "--tls-dir", tls],
-        "tls3": [start_nodes(stack, BINARY, 3, tls_dir=tls), "--tls-dir", tls],
-        "valkey": [valkey, "--tls-dir", tls]}
+        "user": [user, "--user", "bench", "-a", password.read_text()],
+        "tls1": [start_nodes(stack, BINARY, 1, tls_dir=tls), *secure],
+        "tls3": [start_nodes(stack, BINARY, 3, tls_dir=tls), *secure],
+        "valkey": [valkey, *secure]}
     if old:
         servers |= {"old": [start_nodes(stack, old, 1)], "old3": [start_nodes(stack, old, 3)]}
     return servers
 
 
 def measure(options, stack, _):
-    def load(test, depth, cluster, *flags):
-        _, cpu, result = comparison.timed(cluster, comparison.result_of, comparison.resp_bench(
-            cluster.members[0], "--prefix", "team/", "--keys", options.keys, "--clients", 48,
-            "--seconds", 1, "--test", test, "--pipeline", depth, *flags))
-        return result["operationsPerSecond"], cpu * 1e9 / result["operations"]
+    def load(test, depth, cluster, *flags, requests=None):
+        requests = requests or options.requests * min(depth, 4)
+        _, cpu, result = comparison.timed(
+            cluster, benchmark, cluster.members[0], depth, options.keys, requests, "-c", 48, *flags,
+            test, "team/__rand_int__", *["v" * 64] * (test == "set"))
+        return result["rps"], cpu * 1e9 / requests
 
     print(f"\n{__doc__}", end="")
     servers, rows = start_servers(stack, options.old), []
     for server in servers.values():
-        load("set", 16, *server)
+        load("set", 16, *server, requests=10 * options.keys)
     for *pair, tests in COMPARISONS:
         for test in tests if pair[1] in servers else []:
             ours, theirs = comparison.alternate(options.rounds, {
-                name: functools.partial(load, *test, *servers[name], "--skip-load")
+                name: functools.partial(load, *test, *servers[name])
                 for name in pair}).values()
             rows.append([*pair, *test, *map(round, medians(ours) + medians(theirs)),
                          comparison.with_range(comparison.ratios(ours, theirs))])
     comparison.print_table(
-        f"48 connections, 64-byte values, {options.keys:,} keys, {options.rounds} rounds of 1 s",
+        f"48 connections, 64-byte values, {options.keys:,} keys, {options.rounds} rounds",
         ["server", "baseline", "", "pipeline", "ops/s", "CPU ns", "baseline", "CPU ns", "ratio"],
         rows)
 
 
 if __name__ == "__main__":
-    parser = comparison.argument_parser(__doc__, has_old=True, rounds=7, keys=100_000)
-    comparison.run(parser.parse_args(), measure, "valkey-server")
+    parser = comparison.argument_parser(
+        __doc__, has_old=True, rounds=7, keys=100_000, requests=100_000)
+    comparison.run(parser.parse_args(), measure, "valkey-server", "valkey-benchmark")

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures p99 and p99.9 latency while three nodes do background work.
 
-The load is 2,500 reads/s and 2,500 writes/s of 64 bytes at QUORUM, through one node.
+The load is 2,500 reads/s and 2,500 writes/s of 64 bytes at QUORUM, from the Swift client through
+one node.
 """
 
 import collections
@@ -37,7 +38,7 @@ def run_round(options, cluster, samples):
             samples[name, load.name.upper()] += json.loads(load.process.communicate()[0])
 
     first, second, third = cluster.start(3)
-    bench, count = comparison.resp_bench(first, "--keys", options.keys), options.keys // 10
+    bench, count = comparison.proxy_bench(first, "--keys", options.keys), options.keys // 10
     comparison.result_of([*bench, "--test", "get", "--seconds", 1])
     comparison.await_indexes(cluster)
     with measuring("no background work"):

@@ -106,14 +106,9 @@ final class CertificateTests {
             "bench", "--tls-dir", path, "--keys", "10", "--clients", "2", "--seconds", "1",
             "--rounds", "1", "--test", "get", "--keep-keys", "--prefix",
         ]
-        let redis = ["r/", "--resp", "127.0.0.1:\(node.server.respPort)"]
-        #expect(await ToolRun(bench + redis).code == .success)
         let direct = ["d/", "--mode", "direct", "--server", "\(node.server.address)"]
         #expect(await ToolRun(bench + direct).code == .success)
-        for prefix: RawArgument in ["r/", "d/"] {
-            #expect(
-                await node.run("keys", "-c", "--prefix", prefix, "--tls-dir", tls).output == "10\n")
-        }
+        #expect(await node.run("keys", "-c", "--prefix", "d/", "--tls-dir", tls).output == "10\n")
     }
 
     @Test("a mismatch of TLS and plaintext is reported without a timeout")

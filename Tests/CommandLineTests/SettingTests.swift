@@ -89,8 +89,8 @@ struct SettingTests {
                 words: ["--zzzzzz"],
                 message: "unknown flag --zzzzzz; see `grepvine config show --help`"),
             InvalidConfiguration(
-                words: ["--pipeline", "1"],
-                message: "`config show` does not support --pipeline (supported by: bench)"),
+                words: ["--rounds", "1"],
+                message: "`config show` does not support --rounds (supported by: bench)"),
             InvalidConfiguration(
                 words: ["--port", "70000"],
                 message: "--port: invalid value `70000`; expected an integer from 1 to 65535"),

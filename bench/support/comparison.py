@@ -14,7 +14,7 @@ import statistics
 import sys
 import time
 
-from harness import BINARY, HOST, Cluster, Failure, require, wait_until
+from harness import BINARY, Cluster, Failure, require, wait_until
 
 CORES = sorted(os.sched_getaffinity(0))
 # The two-sided 95 % quantiles of Student's t distribution, by degrees of freedom from 1.
@@ -90,10 +90,9 @@ def start_nodes(stack, binary, count, *flags, core_count=1, **options):
     return cluster
 
 
-def resp_bench(server, *flags, rounds=1):
-    """Returns a `grepvine bench --resp` command that keeps its keys."""
-    address = f"{HOST}:{server.resp}"
-    return [BINARY, "bench", "--resp", address, "--rounds", rounds, "--keep-keys", *flags]
+def proxy_bench(node, *flags, rounds=1):
+    """Returns a `grepvine bench` command that sends all requests to one node and keeps its keys."""
+    return node.cli("bench", "--mode", "proxy", "--rounds", rounds, "--keep-keys", *flags)
 
 
 def result_of(command):

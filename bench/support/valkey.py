@@ -36,6 +36,17 @@ class Valkey(ProcessGroup):
         return self
 
 
+def fill(server, keys):
+    """Sets each key that the tests `get` and `set` of `benchmark` use."""
+    with Connection(server.resp) as client:
+        for start in range(0, keys, 1000):
+            replies = client.pipeline([
+                ("SET", f"key:{number:012}", f"{number:v<64}")
+                for number in range(start, min(start + 1000, keys))])
+            if replies != [b"OK"] * len(replies):
+                raise Failure(f"cannot load {keys} keys")
+
+
 def benchmark(server, depth, keys, requests, *arguments, program="valkey-benchmark"):
     """Runs one test, and returns its figures by names such as `rps` and `p99_latency_ms`.
 

@@ -12,7 +12,7 @@ struct BenchKey {
     }
 
     /// Writes the 16 bytes of key `number` to `destination`.
-    static func write(_ number: Int, to destination: UnsafeMutableRawPointer) {
+    private static func write(_ number: Int, to destination: UnsafeMutableRawPointer) {
         let name = scatter(UInt64(number))
         digitPairs.withUnsafeBufferPointer { pairs in
             for index in 0..<8 {
@@ -36,34 +36,5 @@ struct BenchKey {
     private static func scatter(_ number: UInt64) -> UInt64 {
         var generator = SeededGenerator(seed: number)
         return generator.next()
-    }
-}
-
-/// Yields the numbers of the keys that a benchmark accesses, at random or in order.
-struct KeySequence {
-    private let count: Int
-    private var generator: SeededGenerator
-    /// Nil when the keys are drawn at random.
-    private var position: Int?
-
-    /// An endless sequence of uniform random draws from `count` keys.
-    static func uniform(over count: Int, seed: UInt64) -> KeySequence {
-        KeySequence(count: count, generator: SeededGenerator(seed: seed), position: nil)
-    }
-
-    /// A sequence that yields each of `count` keys once.
-    static func each(of count: Int) -> KeySequence {
-        KeySequence(count: count, generator: SeededGenerator(seed: 0), position: 0)
-    }
-
-    /// The number of keys left; `Int.max` for random draws.
-    var remaining: Int { position.map { count - $0 } ?? .max }
-
-    mutating func next() -> Int {
-        guard let position else {
-            return Int(generator.next().multipliedFullWidth(by: UInt64(count)).high)
-        }
-        self.position = position + 1
-        return position
     }
 }

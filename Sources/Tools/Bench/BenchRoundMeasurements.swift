@@ -1,18 +1,14 @@
 import GrepvineDistCore
 
-/// The latencies, CPU times and error counts measured in one benchmark round.
+/// The latencies and error counts measured in one benchmark round.
 struct BenchRoundMeasurements: Sendable {
     /// The latency of each reply.
     var latencies = LatencyHistogram(.fine)
     /// Nanoseconds from the first command to the last reply.
     var elapsed: Int64 = 0
-    /// CPU time of the load generator's thread, in nanoseconds.
-    var clientTime: Int64 = 0
-    /// CPU time of the server, in nanoseconds; nil without `--server-pid`.
-    var serverTime: Int64?
     /// The number of "no such key" replies.
     var misses = 0
-    /// The number of error replies and values of the wrong length.
+    /// The number of failed requests.
     var errors = 0
     /// The number of checked values that did not belong to the requested key.
     var wrongValues = 0
@@ -25,10 +21,6 @@ struct BenchRoundMeasurements: Sendable {
     }
 
     /// Counts an unexpected reply and keeps the first one for the report.
-    mutating func recordError(_ reply: UnsafeRawBufferPointer) {
-        recordError(firstError ?? String(decoding: reply.prefix(120), as: UTF8.self).trimmed)
-    }
-
     mutating func recordError(_ error: String) {
         errors += 1
         if firstError == nil { firstError = error }

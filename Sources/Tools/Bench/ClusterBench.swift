@@ -21,16 +21,11 @@ struct ClusterBench {
     init(_ invocation: Invocation) throws(CommandError) {
         console = invocation.console
         values = invocation.values
-        for flag in ["rate", "pipeline", "server-pid"] {
-            if case .flag = values[flag]?.origin {
-                throw CommandError("--\(flag) requires --resp")
-            }
-        }
         access = invocation.cluster
         workload = ClusterBenchWorkload(
             keys: values.integer("keys"), size: values.integer("size"),
             level: values.consistency("consistency"), clients: values.integer("clients"),
-            prefix: Array(values.text("prefix").utf8))
+            prefix: Array(values.text("prefix").utf8), rate: values.optionalInteger("rate"))
         let mode = values.text("mode")
         modes = Mode.allCases.filter { mode == "both" || mode == $0.rawValue }
     }
@@ -87,7 +82,7 @@ struct ClusterBench {
             console.printMessage("first error: \(error)")
         }
         return zip(modes, rounds).map { mode, rounds in
-            ClusterBenchResult(mode: mode, result: BenchResult(operation, pipeline: 1, rounds))
+            ClusterBenchResult(mode: mode, result: BenchResult(operation, rounds))
         }
     }
 
@@ -104,6 +99,11 @@ struct ClusterBench {
     }
 }
 
+/// The command that a benchmark measures.
+enum BenchOperation: String, CaseIterable, Sendable {
+    case get, set, incr
+}
+
 /// The result of a cluster benchmark for one operation and routing mode.
 struct ClusterBenchResult: Sendable {
     var mode: ClusterBench.Mode
@@ -118,7 +118,9 @@ struct ClusterBenchWorkload: Sendable {
     /// The number of concurrent requests.
     let clients: Int
     /// The bytes that precede every key.
-    var prefix: [UInt8] = []
+    let prefix: [UInt8]
+    /// The requests per second of all tasks together; nil to send them back to back.
+    let rate: Int?
 
     func key(_ number: Int) -> Key { prefixed(BenchKey.key(number)) }
     func counter(_ number: Int) -> Key { prefixed(BenchKey.counter(number)) }
@@ -154,7 +156,7 @@ struct ClusterBenchWorkload: Sendable {
         }
     }
 
-    /// Runs one round: `clients` tasks each send requests back to back for `duration`.
+    /// Runs one round: `clients` tasks each send one request at a time for `duration`.
     func round(
         _ operation: BenchOperation, _ client: Client, for duration: Duration, seed: UInt64
     ) async throws -> BenchRoundMeasurements {
@@ -165,26 +167,33 @@ struct ClusterBenchWorkload: Sendable {
         var round = await withTaskGroup(of: BenchRoundMeasurements.self) { group in
             for task in 0..<clients {
                 group.addTask {
-                    let draws = KeySequence.uniform(
-                        over: keys, seed: seed &* 1_000_003 &+ UInt64(task))
-                    return await runRequests(operation, client, until: end, draws)
+                    await runRequests(operation, client, task: task, seed: seed, in: start..<end)
                 }
             }
             return await group.reduce(into: BenchRoundMeasurements()) { $0.merge($1) }
         }
-        round.elapsed = CurrentProcess.monotonicNanoseconds - start
+        round.elapsed = max(end, CurrentProcess.monotonicNanoseconds) - start
         return round
     }
 
     private func runRequests(
-        _ operation: BenchOperation, _ client: Client, until end: Int64, _ keys: KeySequence
+        _ operation: BenchOperation, _ client: Client, task: Int, seed: UInt64,
+        in period: Range<Int64>
     ) async -> BenchRoundMeasurements {
         var round = BenchRoundMeasurements()
-        var keys = keys
+        var random = SeededGenerator(seed: seed &* 1_000_003 &+ UInt64(task))
         var counts: [Int: Int64] = [:]
         var now = CurrentProcess.monotonicNanoseconds
-        while now < end {
-            let number = keys.next()
+        while now < period.upperBound {
+            if let rate {
+                // A late request counts from its scheduled time, to avoid coordinated omission.
+                let turn = Double(round.operations * clients + task)
+                let due = period.lowerBound + Int64(turn * 1e9 / Double(rate))
+                guard due < period.upperBound else { break }
+                if due > now { try? await Task.sleep(for: .nanoseconds(due - now)) }
+                now = due
+            }
+            let number = Int.random(in: 0..<keys, using: &random)
             let key = operation == .incr ? counter(number) : self.key(number)
             do {
                 switch operation {
@@ -198,7 +207,6 @@ struct ClusterBenchWorkload: Sendable {
                     if let earlier = counts.updateValue(count, forKey: number), count <= earlier {
                         round.wrongValues += 1
                     }
-                case .del: try await client.delete(key, consistency: level)
                 }
             } catch {
                 round.recordError("\(error)")
@@ -210,8 +218,7 @@ struct ClusterBenchWorkload: Sendable {
         return round
     }
 
-    /// Returns the value to store under `key`. The value begins with the key if that fits, as in
-    /// `bench --resp`.
+    /// Returns the value to store under `key`. The value begins with the key if that fits.
     private func value(of key: Key) -> [UInt8] {
         guard size >= BenchKey.length else {
             return Array(repeating: UInt8(ascii: "v"), count: size)

@@ -4,7 +4,7 @@ import GrepvineTransport
 
 /// Creates a cluster client from a command's flags and keeps it open for the duration of a closure.
 package struct ClientFactory: Sendable {
-    static let missingAuthority = CommandError(
+    private static let missingAuthority = CommandError(
         "--tls-cert and --tls-key require --tls-ca or --tls-dir")
 
     private var configuration: ClientConfiguration
@@ -39,7 +39,7 @@ package struct ClientFactory: Sendable {
 
     /// Returns the files that the TLS flags name, or nil if none is given. With `--token` or
     /// `--user`, the administrator's certificate in `--tls-dir` is not presented.
-    static func tls(_ values: ResolvedSettings) -> TLSConfiguration? {
+    private static func tls(_ values: ResolvedSettings) -> TLSConfiguration? {
         let (certificate, key) = (values.optionalText("tls-cert"), values.optionalText("tls-key"))
         var files = values.optionalText("tls-dir").map(TLSConfiguration.client)
         if let ca = values.optionalText("tls-ca") {

@@ -45,7 +45,7 @@ extension Command {
             "prefix", "key", "ttl", "consistency", "restart", "from", "overwrite", "dry-run",
             "json", "server", "tls-dir",
         ],
-        "bench": ["resp", "clients", "pipeline", "keys", "seconds", "grep", "server"],
+        "bench": ["mode", "test", "clients", "keys", "seconds", "grep", "server"],
     ]
 
     private static let allExamples: [String: [UsageExample]] = [
@@ -290,9 +290,6 @@ extension Command {
         "chaos show": [UsageExample("chaos show", "list the active faults")],
         "chaos heal": [UsageExample("chaos heal", "remove all faults")],
         "bench": [
-            UsageExample(
-                "bench --resp 127.0.0.1:7379 --pipeline 1,16",
-                "benchmark a Redis-protocol server at pipeline depths 1 and 16"),
             UsageExample("bench --clients 16", "compare proxy and direct routing on a cluster"),
         ],
         "version": [UsageExample("version", "print the version")],

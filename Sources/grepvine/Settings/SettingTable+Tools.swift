@@ -45,24 +45,16 @@ extension Setting {
 
     static let bench: [Setting] = [
         benchFlag(
-            "resp", .list(.address(port: nil)),
-            "Addresses of Redis-protocol servers to benchmark."),
-        benchFlag(
             "mode", .choice(["proxy", "direct", "both"]), default: "both",
             "How requests are routed: proxy sends all through one node, direct sends each to the "
                 + "key's replicas."),
         benchFlag(
             "test", .list(.choice(["get", "set", "incr"])), default: "get,set",
-            "Commands to run in the benchmark: get, set or, without --resp, incr, which increments "
+            "Commands to run in the benchmark: get, set or incr, which increments "
                 + "the keys counter:0, counter:1 and so on."),
         benchFlag(
             "clients", .integer(1...10_000), default: "50",
-            "Number of concurrent requests, or of connections with --resp."),
-        benchFlag(
-            "pipeline", .list(.integer(1...1024)), default: "1",
-            "With --resp: commands in flight on each connection; several values are measured in "
-                + "turn."
-        ),
+            "Number of concurrent requests."),
         benchFlag(
             "keys", .integer(1...100_000_000), default: "1000000",
             "Number of keys, loaded first and then picked uniformly at random."),
@@ -78,12 +70,8 @@ extension Setting {
             "Number of benchmark rounds; the median is reported."),
         benchFlag(
             "rate", .integer(1...100_000_000),
-            "With --resp: send this many operations per second regardless of replies, and"
+            "Schedule this many requests per second, and"
                 + " measure latency from each scheduled send time. Default: no rate limit."),
-        benchFlag(
-            "server-pid", .list(.integer(1...Int.max)),
-            "With --resp: process IDs of the servers, in the same order, to report their"
-                + " CPU time per operation."),
         benchFlag(
             "grep", .repeated(.text("PATTERN")),
             "Benchmark grep with this pattern on the cluster's existing data, one query"
