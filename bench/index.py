@@ -19,7 +19,7 @@ from support.valkey import benchmark
 PATTERNS = [
     "no such text at all", "pthread_atfork", "math/bits", "(?i)out of memory", "func.*Reader",
     "foo|bar|needle", r"^func main\(", "привет", "E0[0-9]{3}7", r"\w+_init\w*\(void\)", "qz",
-    "return", "[0-9]{3}-[0-9]{4}"]
+    "return", "[0-9]{3}-[0-9]{4}", "[A-Za-z]{50}", "[a-q][^u-z]{13}x", r"\b.{200,400}\bfoo"]
 
 
 def start_node(stack, index):

@@ -14,9 +14,8 @@ for name in $names; do
     case $name in
     one-node | disk)
         command -v redis-server >/dev/null || Scripts/install-packages.sh redis-server ;;
-    grep | grep-cluster | index)
-        [[ " $* " == *' --tree'* ]] || bench/corpus.sh "${CORPUS:-corpus}" ;;&
-    grep) command=(bench/grep.sh) ;;
+    grep-cluster | index)
+        [[ " $* " == *' --tree'* ]] || bench/corpus.sh "${CORPUS:-corpus}" ;;
     records) command -v jq >/dev/null || Scripts/install-packages.sh jq ;;&
     documents | encoded | mcp-grep | records | scan | value-compression)
         python3 -c 'import ensurepip' 2>/dev/null || Scripts/install-packages.sh python3-venv

@@ -60,14 +60,6 @@ struct LineCollector {
         }
     }
 
-    /// Removes and returns the lines collected since the last call.
-    mutating func takeLines() -> [DocumentHit.Line] {
-        defer { block.removeAll(keepingCapacity: true) }
-        let lines = unsafe block.withUnsafeBytes { unsafe HitLineCodec.decode($0) }
-        guard let lines else { preconditionFailure("the collected lines are malformed") }
-        return lines
-    }
-
     /// The offset after the line feed of each collected line.
     var lineEnds: [Int] {
         unsafe block.withUnsafeBytes { block in

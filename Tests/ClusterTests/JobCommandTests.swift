@@ -27,7 +27,7 @@ extension ClusterTests {
                 // A new cluster keeps system records once it has its first settings.
                 _ = try await tool("config set replicas 3")
                 #expect(try await tool("grep needle --delete", exits: 2).contains("--yes"))
-                for flag in ["--limit 1", "-c", "--files", "--expire 1h", "--consistency one"] {
+                for flag in ["--limit 1", "-c", "-m 1", "--expire 1h", "--consistency one"] {
                     _ = try await tool("grep needle --delete --yes \(flag)", exits: 2)
                 }
                 #expect(try await tool("grep needle --delete --dry-run").hasPrefix("60 documents"))

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import GrepvineServer
 import TestSupport
 import Testing
 
@@ -43,7 +44,7 @@ struct ArgumentParsingTests {
         let silent = Setting.all.filter { $0.repeatPolicy == .lastWins && $0.kind != .toggle }
         #expect(
             Set(silent.map(\.flag)) == [
-                "max-count", "max-depth", "max-filesize", "after-context", "before-context",
+                "max-count", "after-context", "before-context",
                 "context", "context-separator", "field-match-separator",
                 "field-context-separator", "max-columns", "sort", "sortr", "color",
             ])
@@ -94,8 +95,11 @@ struct ArgumentParsingTests {
     @Test("the binary receives non-UTF-8 arguments unchanged")
     func rawProcessArguments() throws {
         let folder = try TemporaryFolder()
+        let node = try SingleNodeFixture()
+        defer { withExtendedLifetime(node) {} }
         let script = """
-            name=$(printf 'caf\\351'); echo foo > "$name"; exec "$0" grep --files -H foo "$name"
+            export GREPVINE_SERVER=\(node.server.address) GREPVINE_TIMEOUT=120s
+            "$0" set "$(printf 'caf\\351')" foo >/dev/null && exec "$0" grep foo
             """
         let run = try ChildProcessStream(
             "/bin/sh", ["-c", script, ChildProcessStream.binary], in: folder.url)

@@ -98,26 +98,10 @@ struct GrepDecodingTests {
         #expect(await node.run("grep", "-I", "needle").output == coloured)
     }
 
-    @Test("files are decoded only with -z, which reports an unreadable file")
-    func files() async throws {
-        let file = FileManager.default.temporaryDirectory.appending(path: "grepvine-\(UUID())")
-        defer { try? FileManager.default.removeItem(at: file) }
-        let argv = ["grep", "--files", "-n", "needle", file.path]
-        let gzip = try #require(Data(base64Encoded: Self.gzip))
-        for content in [gzip, Data(Self.zlib.utf8)] {
-            try content.write(to: file)
-            #expect(await ToolRun(argv).code == .negative)
-            #expect(await ToolRun(argv + ["-z"]).output == "2:needle, needle\n")
-        }
-        try Data(base64Encoded: Self.xz)?.write(to: file)
-        let run = await ToolRun(argv + ["-z"])
-        #expect(run.code == .partial && run.errors.contains("unreadable (xz)"))
-    }
-
     @Test(
         "flags that do not suit the target are refused",
         arguments: [
-            ["--raw", "--keys", "x"], ["--keys", "--files", "x"], ["--unreadable", "x"],
+            ["--raw", "--keys", "x"], ["--keys", "-z", "x"], ["--unreadable", "x"],
             ["--unreadable", "-c"], ["--keys", "--json-path=$.a", "x"],
         ])
     func conflicts(_ argv: [String]) throws {

@@ -47,8 +47,8 @@ struct GrepRecordTests {
     @Test(
         "a flag that cannot take effect is refused by name",
         arguments: [
-            "--total --follow", "--total --files", "--total --delete", "--total --limit 1",
-            "--sort modified --follow", "--files --sort modified", "--timestamps --files",
+            "--total --follow", "--total --stats", "--total --delete", "--total --limit 1",
+            "--sort modified --follow", "--sortr modified --sort path", "--timestamps --total",
             "--count-by status", "--older-than 25:00", "--newer-than 2026-02-30", "--and -e",
         ])
     func refusals(_ flags: String) async {

@@ -100,7 +100,7 @@ struct OutputFormatTests {
         #expect(SmartCase.hasUppercase(pattern, false) == hasCapital)
     }
 
-    @Test("--at-least takes KEY=VERSION and is rejected with --files (G4)")
+    @Test("--at-least takes KEY=VERSION (G4)")
     func atLeastFlag() async throws {
         let version = Version(clock: HybridTimestamp(rawValue: 7), origin: 1)
         func query(_ texts: [String]) throws -> GrepQuery {
@@ -118,8 +118,6 @@ struct OutputFormatTests {
             #expect(
                 run.errors.contains("--at-least: invalid value `\(text)`; expected KEY=VERSION"))
         }
-        let files = await ToolRun(["grep", "x", "--files", "--at-least", "k=\(version)"])
-        #expect(files.errors.contains("--at-least cannot be used with --files"))
     }
 
     @Test("an incomplete grep result is reported and has its own exit code")

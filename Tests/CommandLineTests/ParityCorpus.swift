@@ -25,6 +25,19 @@ final class ParityCorpus: Sendable {
         }
     }
 
+    /// Returns the regular files at or below a relative path, in the order of `rg --sort path`.
+    func files(at path: String) throws -> [String] {
+        let full = folder.appendingPathComponent(path).path
+        switch try FileManager.default.attributesOfItem(atPath: full)[.type] as? FileAttributeType {
+        case .typeRegular?: return [path]
+        case .typeDirectory?:
+            return try FileManager.default.contentsOfDirectory(atPath: full)
+                .sorted { Key($0) < Key($1) }
+                .flatMap { try files(at: path.isEmpty ? $0 : "\(path)/\($0)") }
+        default: return []
+        }
+    }
+
     private static func remove() { try? FileManager.default.removeItem(at: shared.folder) }
 
     private static func write(_ bytes: [UInt8], to file: URL) {

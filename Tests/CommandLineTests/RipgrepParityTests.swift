@@ -1,15 +1,19 @@
 import Foundation
+import GrepvineDistCore
+import GrepvineSearch
 import TestSupport
 import Testing
 
-/// Runs the grepvine binary and ripgrep on the same files with the same flags. The output,
-/// including colours, and the exit codes must be identical.
-@Suite("grep --files parity with ripgrep", .long, .enabled(if: Ripgrep.isInstalled))
+@testable import GrepvineTools
+
+/// Runs ripgrep, and the flag parser, matcher and printer of `grep`, on the same files with the
+/// same flags. The output, including colours, and the exit codes must be identical.
+@Suite("grep's parity with ripgrep", .long, .enabled(if: Ripgrep.isInstalled))
 struct RipgrepParityTests {
     /// Flags that make ripgrep search the same files in the same order. They also disable memory
     /// mapping, which changes where NUL bytes are detected, and byte order mark detection.
     private static let theirs = [
-        "--no-config", "-uu", "--sort", "path", "--no-mmap", "-E", "none",
+        "--no-config", "-uu", "--sort", "path", "--no-mmap", "-H", "-E", "none",
     ]
 
     static let flags: [String] = [
@@ -21,9 +25,7 @@ struct RipgrepParityTests {
         "--trim -n -C1", "-M 40", "-M 40 -C1", "-M 40 --max-columns-preview",
         "-M 30 --max-columns-preview --column", "-M 20 -o", "-a", "--binary", "--binary -c",
         "--binary -l", "--crlf", "--crlf -o", "--crlf -C1", "-F", "-v -n -C1", "-vm2 -A2",
-        "-g *.txt", "-g *.none", "--max-depth 0", "--max-filesize 0 -c", "-q -g *.none",
-        "-g !*.txt", "-g code/**", "-g *.{c,py} -g !main*", "-g !binary", "--max-depth 1",
-        "--max-filesize 1K", "--field-match-separator = --field-context-separator + -nC1",
+        "--field-match-separator = --field-context-separator + -nC1",
         "--json", "--json -C1", "--json --binary", "--json -v", "-i -s", "-s -i", "-i -S", "-S -s",
     ]
 
@@ -40,10 +42,10 @@ struct RipgrepParityTests {
     @Test("explicitly named files are searched regardless of their content")
     func named() throws {
         for flags in [
-            "", "-n", "-c", "-l", "-o", "--color always", "-a", "--json", "-v -c", "-g *.none",
+            "", "-n", "-c", "-l", "-o", "--color always", "-a", "--json", "-v -c",
         ] {
             for files in [
-                "code/main.c", "binary/early", "binary/late nofeed.txt", "code binary/early",
+                "code/main.c", "binary/early", "binary/late nofeed.txt",
             ] {
                 try expectEqual(Self.words(flags) + ["foo"], Self.words(files))
             }
@@ -67,7 +69,7 @@ struct RipgrepParityTests {
         let counts = flags.contains("-c")
         let shape = counts ? [] : ["-n", "--color", "always"]
         // Skip the long filler files, which add little pattern coverage.
-        try expectEqual(flags + shape + ["-g", "!{binary,zz}", "-e", text])
+        try expectEqual(flags + shape + ["-e", text], skipping: ["binary", "zz"])
     }
 
     @Test("the parity tests cover at least 200 patterns and 40 flag combinations")
@@ -76,70 +78,77 @@ struct RipgrepParityTests {
         #expect(Set(Self.flags).count >= 40)
     }
 
-    private func expectEqual(_ words: [String], _ paths: [String] = []) throws {
-        let folder = ParityCorpus.shared.folder
-        let ours = try ChildProcessStream(
-            ChildProcessStream.binary, ["grep", "--files"] + words + paths, in: folder)
+    /// Compares document by document, so that memory use does not grow with the tree.
+    private func expectEqual(
+        _ words: [String], _ paths: [String] = [], skipping folders: [String] = []
+    ) throws {
+        let corpus = ParityCorpus.shared
+        let request = try Self.request(words, isNamed: !paths.isEmpty)
+        var (matcher, printer) = (try LineMatcher(request.query), GrepPrinter(request.style))
         let theirs = try ChildProcessStream(
-            try #require(Ripgrep.path), Self.theirs + words + paths, in: folder)
-        let difference =
-            words.contains("--json")
-            ? try Self.differingRecord(ours, theirs) : try Self.differingBytes(ours, theirs)
-        let codes = (ours.waitForExit(), theirs.waitForExit())
-        if let difference {
-            Issue.record("\(words) \(paths), \(difference)")
-        } else {
-            #expect(codes.0 == codes.1, "\(words) \(paths)")
+            try #require(Ripgrep.path), Self.theirs + folders.map { "-g!\($0)" } + words + paths,
+            in: corpus.folder)
+        for path in paths.isEmpty ? try corpus.files(at: "") : paths
+        where !path.split(separator: "/").contains(where: { folders.contains(String($0)) }) {
+            let text = [UInt8](try Data(contentsOf: corpus.folder.appendingPathComponent(path)))
+            guard let hit = matcher.search(text.span.bytes, key: Key(path), version: .zero)
+            else { continue }
+            var bytes: [UInt8] = []
+            printer.print(hit, to: &bytes)
+            if request.query.binary == .skip, hit.binaryOffset != nil {
+                bytes.replace(
+                    "binary file matches (".utf8,
+                    with: "WARNING: stopped searching binary file after match (".utf8)
+            }
+            if !request.isQuiet { try Self.require(bytes, from: theirs, words + [path]) }
         }
+        var summary: [UInt8] = []
+        printer.finish(GrepSummary(), elapsed: .zero, to: &summary)
+        try Self.require(summary, from: theirs, words)
+        #expect(try theirs.peek().isEmpty, "\(words) \(paths)")
+        let outcome = GrepOutcome(
+            GrepSummary(), hasMatches: printer.statistics.documents > 0, query: nil)
+        #expect(theirs.waitForExit() == outcome.code.rawValue, "\(words) \(paths)")
     }
 
-    /// Describes the first difference between the outputs, or returns nil. Compares chunk by chunk
-    /// to bound memory use.
-    private static func differingBytes(
-        _ ours: ChildProcessStream, _ theirs: ChildProcessStream
-    ) throws -> String? {
-        var before: Data.SubSequence = Data()
-        var offset = 0
-        while true {
-            let (left, right) = (try ours.peek(), try theirs.peek())
-            let count = min(left.count, right.count)
-            if count == 0, left.isEmpty, right.isEmpty { return nil }
-            guard count > 0, left.prefix(count) == right.prefix(count) else {
-                let equal = zip(left, right).prefix { $0 == $1 }.count
-                let last = (before + left.prefix(equal)).suffix(100)
-                func shown(_ chunk: Data.SubSequence) -> String {
-                    let text = last + chunk.dropFirst(equal).prefix(100)
-                    return String(decoding: text, as: UTF8.self).debugDescription
-                }
-                return """
-                    different from byte \(offset + equal) of the output on
-                    ours:   \(shown(left))
-                    theirs: \(shown(right))
-                    """
-            }
-            before = left.prefix(count).suffix(100)
-            offset += count
-            ours.skip(count)
-            theirs.skip(count)
+    /// Parses the flags, with ripgrep's default for binary files that are named or found.
+    private static func request(_ words: [String], isNamed: Bool) throws -> GrepCommandOptions {
+        let path = words.firstIndex(of: "-f").map { words[$0 + 1] }
+        let console = ToolRun.console(
+            variables: ProcessInfo.processInfo.environment,
+            files: try path.map { [$0: try String(contentsOfFile: $0, encoding: .utf8)] } ?? [:])
+        let (values, arguments) = try ToolRun.values(
+            "grep", (isNamed ? ["--raw", "--binary"] : ["--raw"]) + words)
+        var request = try GrepCommandOptions(values, arguments: arguments, console: console)
+        if request.style.escapesBinaryLines {
+            (request.query.binary, request.style.escapesBinaryLines) = (.skip, false)
         }
+        return request
     }
 
-    private static func differingRecord(
-        _ ours: ChildProcessStream, _ theirs: ChildProcessStream
-    ) throws -> String? {
-        var number = 0
-        while true {
-            let (left, right) = (try ours.line(), try theirs.line())
-            if left == nil, right == nil { return nil }
-            number += 1
-            let (one, other) = (try left.map(record), try right.map(record))
-            guard one == other else {
-                return """
-                    record \(number)
-                    ours:   \(one ?? "nothing")
-                    theirs: \(other ?? "nothing")
-                    """
+    /// Requires that ripgrep's output continues with these bytes, or with equal JSON records.
+    private static func require(
+        _ bytes: [UInt8], from theirs: ChildProcessStream, _ words: [String]
+    ) throws {
+        guard !words.contains("--json") else {
+            for line in bytes.split(separator: 10) {
+                let (ours, expected) = (try record(Data(line)), try theirs.line().map(record))
+                try #require(ours == expected, "\(words)")
             }
+            return
+        }
+        var rest = Data(bytes)
+        while !rest.isEmpty {
+            let chunk = try theirs.peek().prefix(rest.count)
+            func shown(_ data: Data) -> String {
+                let equal = zip(rest, chunk).prefix { $0 == $1 }.count
+                return String(
+                    decoding: data.dropFirst(max(0, equal - 100)).prefix(200), as: UTF8.self)
+            }
+            let isEqual = !chunk.isEmpty && chunk == rest.prefix(chunk.count)
+            try #require(isEqual, "\(words)\nours:   \(shown(rest))\ntheirs: \(shown(chunk))")
+            rest = rest.dropFirst(chunk.count)
+            theirs.skip(chunk.count)
         }
     }
 

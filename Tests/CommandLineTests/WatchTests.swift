@@ -72,7 +72,7 @@ struct WatchTests {
     @Test(
         "incompatible flags are refused",
         arguments: [
-            "grep x --follow --delete", "grep x --follow --files", "grep x --follow --stats",
+            "grep x --follow --delete", "grep x --follow --explain", "grep x --follow --stats",
             "grep x --follow --explain", "grep x --follow --expire 1h", "grep x --once",
             "grep x --follow --sort path", "grep x --follow --consistency one",
             "grep x --skip-existing", "watch --existing --cursor c",

@@ -6,7 +6,6 @@ enum DecoderTarget: FuzzTarget {
     static func run(_ input: FuzzInput) {
         let limit = input.has(1) ? 10 : 1 << 16
         input[1].withUnsafeBytes { value in
-            _ = DecodedValue.decompress(value, limit: limit)
             let middle = value.count / 2
             _ = DecodedValue(element: value, columns: [0..<middle, middle..<value.count]).text
             _ = ValueForms(ofStoredElements: value)

@@ -6,16 +6,13 @@ import GrepvineSearch
 /// the options select the pattern language, and the others are grep options.
 enum PatternTarget: FuzzTarget {
     private enum Language: UInt8 {
-        case glob = 1
-        case redisGlob, jsonPath, fixedString, accessRules
+        case redisGlob = 2
+        case jsonPath, fixedString, accessRules
     }
 
     static func run(_ input: FuzzInput) {
         let subject = input[1]
         switch Language(rawValue: input.options & 7) {
-        case .glob:
-            guard let globs = try? PathGlobs([input.text(0)]) else { return }
-            _ = (globs.admits(subject), globs.excludes(directory: subject))
         case .redisGlob: _ = RedisGlob.matches(input[0][...], subject[...])
         case .jsonPath: subject.withUnsafeBytes { checkPath(input.text(0), in: $0) }
         case .accessRules: checkAccess(rules: input.text(0), to: subject)
@@ -78,7 +75,6 @@ enum PatternTarget: FuzzTarget {
             FuzzInput.seed(
                 Language.accessRules.rawValue,
                 text: ["on +@read -set %R~a[b-d]* &c? maxrps=5 (+get ~x*)", "ab"]),
-            FuzzInput.seed(Language.glob.rawValue, text: ["!**/{a,b}[c-e]?*.txt", "x/acd.txt"]),
             FuzzInput.seed(Language.redisGlob.rawValue, text: [#"a*[^b-d]?\*"#, "axxe1*"]),
             FuzzInput.seed(
                 Language.jsonPath.rawValue,

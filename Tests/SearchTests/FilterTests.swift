@@ -5,54 +5,6 @@ import Testing
 
 /// Tests the filters that select the documents to search: key globs, JSON paths and metadata.
 struct FilterTests {
-    struct GlobCase: Sendable {
-        var globs: [String]
-        var admitted: [String]
-        var rejected: [String]
-    }
-
-    static let globCases = [
-        GlobCase(globs: ["*.c"], admitted: ["a.c", "x/y/a.c"], rejected: ["a.cc", "c", "a.c/b"]),
-        GlobCase(globs: ["!*.c"], admitted: ["a.h", "c"], rejected: ["a.c", "x/a.c", "a.c/b"]),
-        GlobCase(globs: ["/a.c"], admitted: ["a.c", "/a.c", "./a.c"], rejected: ["x/a.c"]),
-        GlobCase(globs: ["src/*.c"], admitted: ["src/a.c"], rejected: ["x/src/a.c", "src/x/a.c"]),
-        GlobCase(globs: ["src/**"], admitted: ["src/a", "src/x/y"], rejected: ["src", "a/src/b"]),
-        GlobCase(
-            globs: ["**/src/*.h"], admitted: ["src/a.h", "x/y/src/a.h"], rejected: ["src/x/a.h"]),
-        GlobCase(globs: ["a/**/b"], admitted: ["a/b", "a/x/y/b"], rejected: ["ab", "a/bb"]),
-        GlobCase(
-            globs: ["*.{c,h}", "!main*"], admitted: ["a.h", "x/a.c"], rejected: ["main.c", "a.py"]),
-        GlobCase(globs: ["!*.c", "keep.c"], admitted: ["keep.c"], rejected: ["a.c", "a.h"]),
-        GlobCase(
-            globs: ["!vendor"], admitted: ["vendors/a"], rejected: ["vendor", "x/vendor/a/b"]),
-        GlobCase(globs: ["!vendor/"], admitted: ["x/vendor"], rejected: ["vendor/a"]),
-        GlobCase(globs: ["?[a-c]"], admitted: ["xa", "éb"], rejected: ["a", "xd", "xab"]),
-        GlobCase(globs: ["[!a]x"], admitted: ["bx"], rejected: ["ax", "/x/ax"]),
-        GlobCase(globs: [""], admitted: ["a", "b/c"], rejected: []),
-        GlobCase(globs: ["\\*"], admitted: ["*"], rejected: ["a"]),
-        GlobCase(globs: ["{a,{b,c}d}"], admitted: ["a", "bd", "cd"], rejected: ["b", "ad"]),
-    ]
-
-    @Test("globs select the same paths as ripgrep's -g", arguments: globCases)
-    func globs(_ example: GlobCase) throws {
-        let globs = try PathGlobs(example.globs)
-        for key in example.admitted { #expect(globs.admits(key.utf8), "\(example.globs) \(key)") }
-        for key in example.rejected { #expect(!globs.admits(key.utf8), "\(example.globs) \(key)") }
-    }
-
-    @Test("a malformed glob is rejected", arguments: ["[a", "{a", "a}", "a\\", "[z-a]"])
-    func badGlobs(_ text: String) {
-        #expect(throws: PatternError.self) { try GlobPattern(text) }
-    }
-
-    @Test("globs with many alternatives or stars take bounded work")
-    func hostileGlobs() throws {
-        let many = String(repeating: "{a,b}", count: 20)
-        #expect(throws: PatternError.self) { try GlobPattern(many) }
-        let stars = try PathGlobs([String(repeating: "*a", count: 400)])
-        #expect(!stars.admits(String(repeating: "a", count: 300).utf8))
-    }
-
     static let document = """
         {"level": "error", "n": 3.5, "ok": true, "none": null, "tags": ["a", "b"],
          "user": {"name": "Ann \\u00e9\\n", "ids": [1, 20, 300]}, "dotted.name": {"x": []},

@@ -156,17 +156,6 @@ package struct DecodedValue {
         return DecodedText(bytes: document, encodings: inner.encodings)
     }
 
-    /// Returns the content of the outermost streams, or nil if there are none.
-    package static func decompress(_ bytes: UnsafeRawBufferPointer, limit: Int) -> (
-        text: [UInt8], encodings: GrepEncodings
-    )? {
-        var decoder = ValueDecoder(limit: limit)
-        let payloads = unsafe decoder.streams(in: bytes, depth: 1)
-        let encodings = payloads.reduce(decoder.failures) { $0.union($1.encodings) }
-        return encodings.isEmpty
-            ? nil : (Array(payloads.map(\.content).joined(separator: [10])), encodings)
-    }
-
     /// Adds a layer. If it has wrappers, returns the text in which their contents replace them, and
     /// sets `columns` to the places of these contents.
     private mutating func addLayer(_ text: DecodedText, _ columns: inout [Column])

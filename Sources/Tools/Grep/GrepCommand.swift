@@ -5,8 +5,8 @@ import GrepvineTransport
 
 extension Command {
     package static let grep = Command(
-        "grep", arguments: "[PATTERN] [--files PATH…]", arity: 0...100_000,
-        summary: "Search the cluster's values, or local files, for a pattern.",
+        "grep", arguments: "[PATTERN]", arity: 0...100_000,
+        summary: "Search the cluster's values for a pattern.",
         details: [
             "Flags and output follow ripgrep, with keys in place of paths; the default"
                 + " order is by key. Exit codes: 0 match found, 1 no match, 2 error, 3 some"
@@ -23,9 +23,6 @@ extension Command {
             "With --follow, prints the existing matches and then the matches of each document that"
                 + " is written, until Ctrl-C, --limit, --timeout or --once ends it. The exit code"
                 + " is 3 if matches may have been missed.",
-            "With --files, searches local files like `rg -uu --sort path`: in path order,"
-                + " including hidden and ignored files. The search of a file stops at its first"
-                + " NUL byte, unless -a is given.",
         ],
         unsupportedFlags: UnsupportedGrepFlags.reasons
     ) { invocation in
@@ -36,10 +33,6 @@ extension Command {
         }
         if let change = try GrepChange(invocation, request.query) {
             return try await invocation.cluster.use(change.run)
-        }
-        if let files = request.files {
-            var search = try FileGrep(request, invocation.console)
-            return try search.run(files)
         }
         if invocation.values.toggle("explain") {
             return try await invocation.cluster.use { client in

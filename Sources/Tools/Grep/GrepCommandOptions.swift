@@ -8,15 +8,9 @@ struct GrepCommandOptions {
     var style: GrepStyle
     /// Whether to print nothing and report the result only by the exit code (`--quiet`).
     let isQuiet: Bool
-    /// The local files to search; nil for a cluster search.
-    let files: FileSelection?
     /// The time limit for the entire search; nil to continue while it makes progress.
     let timeout: Duration?
 
-    private static let clusterFlags = [
-        "cursor", "max-bytes", "max-reply-bytes", "consistency", "db", "explain", "at-least",
-        "sortr", "timestamps", "total", "count-by",
-    ]
     /// The flags that apply only to a search that returns hits.
     private static let hitFlags = [
         "sort", "sortr", "timestamps", "context", "before-context", "after-context", "null",
@@ -38,23 +32,9 @@ struct GrepCommandOptions {
         }
         timeout = values.givenTimeout
         isQuiet = values.toggle("quiet") && !values.toggle("stats")
-        if values.toggle("files") {
-            guard values.optionalInteger("limit") == nil else {
-                throw CommandError(
-                    "--limit cannot be used with --files; use -m to limit the matches per file")
-            }
-            try values.refuse(Self.clusterFlags, with: "files")
-            files = FileSelection(values, paths: arguments.map(\.bytes))
-        } else if let flag = ["max-depth", "max-filesize"].first(where: {
-            values.optionalText($0) != nil
-        }) {
-            throw CommandError("--\(flag) requires --files")
-        } else if let extra = arguments.first {
+        if let extra = arguments.first {
             throw CommandError(
-                "unexpected argument `\(extra)`; use --prefix or --glob to select keys,"
-                    + " or --files to search local files")
-        } else {
-            files = nil
+                "unexpected argument `\(extra)`; use --prefix or --glob to select keys")
         }
         query = Self.query(of: patterns, values)
         query.target = target
@@ -62,7 +42,7 @@ struct GrepCommandOptions {
         try query.selectKeys(values)
         query.consistency = values.grepConsistency
         query.atLeast = try Self.minVersions(values)
-        style = GrepStyle(values, console, files)
+        style = GrepStyle(values, console)
         try configureOrder(values)
         if values.toggle("total") || values.isGiven("count-by") {
             try configureGrouping(values)
@@ -78,7 +58,7 @@ struct GrepCommandOptions {
     private static func target(_ values: ResolvedSettings) throws(CommandError) -> GrepQuery.Target
     {
         let conflicts = [
-            ["raw", "keys", "unreadable", "search-zip"], ["keys", "unreadable", "files"],
+            ["raw", "keys", "unreadable", "search-zip"]
         ]
         for given in conflicts.map({ $0.filter(values.toggle) }) where given.count > 1 {
             throw CommandError("--\(given[0]) cannot be used with --\(given[1])")
@@ -86,7 +66,7 @@ struct GrepCommandOptions {
         if values.toggle("keys") { return .keys }
         if values.toggle("unreadable") { return .unreadableValues }
         if values.toggle("search-zip") { return .values }
-        return values.toggle("raw") || values.toggle("files") ? .rawValues : .values
+        return values.toggle("raw") ? .rawValues : .values
     }
 
     private static func patterns(
@@ -234,7 +214,6 @@ struct GrepCommandOptions {
         try values.refuse(["sort"], with: "sortr")
         if values.isGiven("sortr") { query.order = .newestFirst }
         guard values.optionalText("sort") == "modified" else { return }
-        guard files == nil else { throw CommandError("--files always sorts by path") }
         query.order = .oldestFirst
     }
 
@@ -304,17 +283,15 @@ struct GrepCommandOptions {
     }
 
     /// Selects how binary documents are handled. A cache holds many binary values, so they are
-    /// searched by default. Local files are skipped, like those that ripgrep finds in a directory.
+    /// searched by default.
     private mutating func configureBinaryMode(_ values: ResolvedSettings) {
         if values.toggle("text") {
             query.binary = .text
         } else if values.toggle("binary") {
             query.binary = .report
         } else {
-            query.binary = files == nil ? .text : .skip
-            style.escapesBinaryLines = files == nil
+            style.escapesBinaryLines = true
         }
-        style.skipsBinary = query.binary == .skip
         // With JSON output, a binary document's matching lines are all printed, with the offset of
         // its NUL byte, instead of a "binary file matches" notice.
         if query.binary == .report, style.format == .json { query.binary = .splitAtNUL }

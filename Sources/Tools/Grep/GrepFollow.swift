@@ -5,7 +5,7 @@ import GrepvineReports
 struct GrepFollow: FeedPrinter {
     /// The flags that apply only to a search that ends.
     private static let refusedFlags = [
-        "files", "delete", "expire", "dry-run", "yes", "no-wait", "explain", "stats", "max-bytes",
+        "delete", "expire", "dry-run", "yes", "no-wait", "explain", "stats", "max-bytes",
         "max-reply-bytes", "at-least", "sortr", "total", "count-by", "older-than",
     ]
     private static let followFlags = ["skip-existing", "cursor-file", "once", "retry-for"]

@@ -6,60 +6,34 @@ struct GrepPrinter {
     let style: GrepStyle
     private(set) var statistics = GrepStatistics()
     private var hasPrintedLines = false
-    /// The state of the document being printed, while more of its hits are to come.
-    private var current: DocumentProgress?
     private var linePrinter: LinePrinter
     private var json = RipgrepJSONEncoder()
-
-    /// Running totals for a document whose hits arrive in several batches.
-    private struct DocumentProgress {
-        /// The number of the line after the last one printed. Any other line starts a new group,
-        /// which may need a `--` separator.
-        var nextLine: Int
-        var matchingLines = 0
-        var matches = 0
-        var printed = 0
-    }
 
     init(_ style: GrepStyle) {
         self.style = style
         linePrinter = LinePrinter(style)
     }
 
-    /// Appends the formatted hit to `bytes`. A large document arrives as several hits, and `isLast`
-    /// marks the final one. `isExplicit` means that the file was given on the command line, so it
-    /// was searched even if binary.
-    mutating func print(
-        _ hit: DocumentHit, isExplicit: Bool = false, isLast: Bool = true, to bytes: inout [UInt8]
-    ) {
-        guard !style.omitsHits else { return statistics.add(hit, isFirst: true, printed: 0) }
+    /// Appends the formatted hit to `bytes`.
+    mutating func print(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+        guard !style.omitsHits else { return statistics.add(hit, printed: 0) }
         if style.timestamps {
             let time = hit.version.clock.wall.rfc3339
             json.writeTime = time
             linePrinter.timestamp = Array("\(time) ".utf8)
         }
         let start = bytes.count
-        let isFirst = current == nil
-        var document = current ?? DocumentProgress(nextLine: hit.lines.first?.number ?? 1)
-        document.matchingLines.add(reported: hit.matchingLines)
-        document.matches.add(reported: hit.matches)
         switch style.format {
-        case .lines: printLines(hit, isExplicit, isFirst: isFirst, &document, to: &bytes)
+        case .lines: printLines(hit, to: &bytes)
         case .counts: printCount(hit.matchingLines, hit, to: &bytes)
         case .matchCounts: printCount(hit.matches, hit, to: &bytes)
         case .keys: printKeyLine(hit, to: &bytes)
         case .json:
-            if isFirst { json.begin(hit, to: &bytes) }
+            json.begin(hit, to: &bytes)
             for line in hit.lines { json.append(line, of: hit.key, to: &bytes) }
+            json.end(hit, printed: bytes.count - start, to: &bytes)
         }
-        document.printed += bytes.count - start
-        if style.format == .json, isLast {
-            var totals = hit
-            (totals.matchingLines, totals.matches) = (document.matchingLines, document.matches)
-            json.end(totals, printed: document.printed, to: &bytes)
-        }
-        statistics.add(hit, isFirst: isFirst, printed: bytes.count - start)
-        current = isLast ? nil : document
+        statistics.add(hit, printed: bytes.count - start)
     }
 
     /// Appends the JSON summary or the `--stats` output. `elapsed` is the duration of the entire
@@ -74,26 +48,18 @@ struct GrepPrinter {
         }
     }
 
-    private mutating func printLines(
-        _ hit: DocumentHit, _ isExplicit: Bool, isFirst: Bool, _ document: inout DocumentProgress,
-        to bytes: inout [UInt8]
-    ) {
+    private mutating func printLines(_ hit: DocumentHit, to bytes: inout [UInt8]) {
         let hit = style.hidesBinaryLines ? hit.withoutBinaryLines : hit
-        if isFirst, let first = hit.lines.first {
-            printPrelude(hit, to: &bytes)
-            document.nextLine = first.number
-        }
+        if !hit.lines.isEmpty { printPrelude(hit, to: &bytes) }
+        var nextLine = hit.lines.first?.number
         for line in hit.lines {
-            if style.hasContext, line.number != document.nextLine {
+            if style.hasContext, line.number != nextLine {
                 printGroupSeparator(to: &bytes)
             }
-            document.nextLine = line.number + 1
+            nextLine = line.number + 1
             linePrinter.print(line, of: hit.key, to: &bytes)
         }
-        if let offset = hit.binaryOffset {
-            let stoppedEarly = style.skipsBinary && !isExplicit
-            printBinary(hit.key, at: offset, stoppedEarly: stoppedEarly, to: &bytes)
-        }
+        if let offset = hit.binaryOffset { printBinary(hit.key, at: offset, to: &bytes) }
     }
 
     private mutating func printPrelude(_ hit: DocumentHit, to bytes: inout [UInt8]) {
@@ -126,19 +92,13 @@ struct GrepPrinter {
     }
 
     /// Appends ripgrep's notice for a binary document, which explains why no more lines follow.
-    private mutating func printBinary(
-        _ key: Key, at offset: Int, stoppedEarly: Bool, to bytes: inout [UInt8]
-    ) {
+    private mutating func printBinary(_ key: Key, at offset: Int, to bytes: inout [UInt8]) {
         bytes += linePrinter.timestamp
         if style.showsKeys {
             linePrinter.print(key: key, to: &bytes)
             bytes += ": ".utf8
         }
-        let location = "(found \"\\0\" byte around offset \(offset))\n"
-        bytes +=
-            stoppedEarly
-            ? "WARNING: stopped searching binary file after match \(location)".utf8
-            : "binary file matches \(location)".utf8
+        bytes += "binary file matches (found \"\\0\" byte around offset \(offset))\n".utf8
         hasPrintedLines = true
     }
 

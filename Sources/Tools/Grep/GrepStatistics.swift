@@ -7,10 +7,9 @@ struct GrepStatistics: Hashable, Sendable {
     private(set) var matches = 0
     private(set) var printed = 0
 
-    /// Adds a hit to the totals. A large document arrives as several hits, and only the first
-    /// counts as a document.
-    mutating func add(_ hit: DocumentHit, isFirst: Bool, printed bytes: Int) {
-        if isFirst { documents += 1 }
+    /// Adds a hit to the totals.
+    mutating func add(_ hit: DocumentHit, printed bytes: Int) {
+        documents += 1
         matchingLines.add(reported: hit.matchingLines)
         matches.add(reported: hit.matches)
         printed += bytes

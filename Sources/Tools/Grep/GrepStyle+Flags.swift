@@ -1,7 +1,7 @@
 extension GrepStyle {
     /// Builds the style from the command's flags. `GrepCommandOptions` sets the output format
     /// afterwards.
-    init(_ values: ResolvedSettings, _ console: Console, _ files: FileSelection?) {
+    init(_ values: ResolvedSettings, _ console: Console) {
         self.init()
         let isTerminal = console.output.isTerminal
         let isPretty = values.toggle("pretty")
@@ -17,9 +17,7 @@ extension GrepStyle {
         trims = values.toggle("trim")
         statistics = values.toggle("stats")
         omitsHits = values.toggle("stats") && values.toggle("quiet")
-        showsKeys =
-            !values.toggle("no-filename")
-            && (values.optionalToggle("with-filename") ?? (perMatch || files?.isOneFile != true))
+        showsKeys = !values.toggle("no-filename") && values.optionalToggle("with-filename") != false
         endsKeysWithNUL = values.toggle("null")
         showsEncodings = (isTerminal || isPretty) && !endsKeysWithNUL
         endsLinesWithCRLF = values.toggle("crlf")

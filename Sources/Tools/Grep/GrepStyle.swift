@@ -44,8 +44,6 @@ struct GrepStyle: Hashable, Sendable {
     var statistics = false
     /// Whether hits are only counted for the statistics (`--quiet` with `--stats`).
     var omitsHits = false
-    /// Whether the search of a document stops at its first NUL byte.
-    var skipsBinary = true
     /// Whether a line with a NUL byte (an element of a collection) is replaced by a notice.
     var hidesBinaryLines = false
     /// Whether a line that is not ordinary text is printed as a `BinaryExcerpt`.

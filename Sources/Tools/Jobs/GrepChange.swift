@@ -10,7 +10,7 @@ struct GrepChange {
 
     /// The flags, besides those for the output, that make no sense for a change of all matches.
     private static let refusedFlags = [
-        "files", "max-count", "limit", "max-bytes", "max-reply-bytes", "cursor", "at-least",
+        "max-count", "limit", "max-bytes", "max-reply-bytes", "cursor", "at-least",
     ]
 
     private var values: ResolvedSettings { invocation.values }

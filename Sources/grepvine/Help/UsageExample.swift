@@ -38,7 +38,7 @@ extension Command {
         "token create": ["role", "prefix", "expires", "comment", "json", "server", "tls-dir"],
         "grep": [
             "ignore-case", "fixed-strings", "line-number", "count", "files-with-matches",
-            "context", "prefix", "glob", "json-path", "newer-than", "limit", "files", "json",
+            "context", "prefix", "glob", "json-path", "newer-than", "limit", "json",
             "and", "not", "sortr", "total", "count-by", "db", "follow", "delete", "server",
         ],
         "import": [
@@ -82,8 +82,6 @@ extension Command {
             UsageExample(
                 "grep -F user-4711 --prefix logs/ --delete",
                 "count the matching documents, ask, and delete them"),
-            UsageExample(
-                "grep -n 'func main' --files src/", "search local files instead of the cluster"),
         ],
         "watch": [
             UsageExample("watch users/ --values", "print each change under users/ until Ctrl-C"),

@@ -60,15 +60,11 @@ extension Setting {
 
     private static let filterFlags: [Setting] = [
         matching(
-            "files", .toggle,
-            "Search local files instead of the cluster: the paths after the pattern, or"
-                + " the current directory."),
-        matching(
             "prefix", .raw("KEYPREFIX"), "Search only keys that begin with this prefix."),
         matching(
             "glob", short: "g", .repeated(.text("GLOB")),
             "Search only keys that match this glob, as in KEYS; a leading ! excludes. The last"
-                + " matching glob takes precedence. With --files, ripgrep's rules apply."),
+                + " matching glob takes precedence."),
         matching(
             "db", .integer(0...15),
             "Search only this Redis database. Default: 0 with a glob that selects keys, otherwise"
@@ -102,20 +98,13 @@ extension Setting {
             "List the keys whose compressed values cannot be searched in full. Takes no pattern."),
         matching(
             "search-zip", short: "z", .toggle,
-            "With --files: decompress gzip, zstd and LZ4 files to at most 1 GiB, and decode"
-                + " contents of up to 16 MiB as in a cluster."),
+            "Search inside compressed values; this is the default."),
         matching(
             "text", short: "a", .toggle,
             "Search binary documents as text, and print whole lines without escapes."),
         matching(
             "binary", .toggle,
             "Keep searching after a NUL byte and report only whether there is a match."),
-        matching(
-            "max-depth", isRipgrepFlag: true, .integer(0...10_000),
-            "With --files: maximum depth of directory traversal."),
-        matching(
-            "max-filesize", isRipgrepFlag: true, .bytes(0...(1 << 50)),
-            "With --files: skip files larger than this size."),
     ]
 
     private static let outputFlags: [Setting] = [
@@ -133,7 +122,7 @@ extension Setting {
             "Print each key once, above its matching lines. Enabled by default on a terminal."),
         output(
             "with-filename", short: "H", .toggle,
-            "Print the key with each match. Enabled by default unless a single file is searched."),
+            "Print the key with each match; this is the default."),
         output("no-filename", short: "I", .toggle, "Never print the key with matching lines."),
         output("pretty", short: "p", .toggle, "Enable colours, headings and line numbers."),
         output(
