@@ -1,31 +1,17 @@
 import Foundation
 import Glibc
 
-/// A minimal Redis server with one thread per connection: GET, SET and DEL, or a test's `Session`.
-///
-/// `@unchecked Sendable`: shared state is guarded by `lock`.
-final class FakeRedisServer: @unchecked Sendable {
-    enum Fault: Sendable {
-        /// Every read returns nil.
-        case missingValues
-        /// Every read returns a wrong value of the right length.
-        case wrongValues
-        /// Every read returns an error.
-        case readErrors
-    }
-
+/// A minimal Redis server with one thread per connection, which runs a test's `Session`.
+final class FakeRedisServer: Sendable {
     /// Returns the encoded reply to a command of one connection, or nil to close the connection.
     typealias Session = ([[UInt8]]) -> [UInt8]?
 
     let port: UInt16
     private let listener: Int32
-    private let fault: Fault?
-    private let makeSession: (@Sendable () -> Session)?
-    private let lock = NSLock()
-    private var values: [[UInt8]: [UInt8]] = [:]
+    private let makeSession: @Sendable () -> Session
 
-    init(_ fault: Fault? = nil, makeSession: (@Sendable () -> Session)? = nil) throws {
-        (self.fault, self.makeSession) = (fault, makeSession)
+    init(makeSession: @escaping @Sendable () -> Session) throws {
+        self.makeSession = makeSession
         (listener, port) = try listenOnLoopback()
         Thread.detachNewThread { [self] in
             // Only this thread closes the listener. Otherwise the descriptor could be reused before
@@ -37,14 +23,12 @@ final class FakeRedisServer: @unchecked Sendable {
         }
     }
 
-    var keyCount: Int { lock.withLock { values.count } }
-
     /// Stops accepting connections. Open connections last until their clients close them.
     func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
 
     private func serve(_ peer: Int32) {
         defer { close(peer) }
-        let session = makeSession?() ?? reply
+        let session = makeSession()
         var pending: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while case let count = read(peer, &chunk, chunk.count), count > 0 {
@@ -64,24 +48,6 @@ final class FakeRedisServer: @unchecked Sendable {
                 sent += count
             }
         }
-    }
-
-    private func reply(_ arguments: [[UInt8]]) -> [UInt8] {
-        lock.lock()
-        defer { lock.unlock() }
-        if arguments.count == 3 {
-            values[arguments[1]] = arguments[2]
-            return Array("+OK\r\n".utf8)
-        }
-        if arguments[0] == Array("DEL".utf8) {
-            return Array(":\(values.removeValue(forKey: arguments[1]) == nil ? 0 : 1)\r\n".utf8)
-        }
-        guard let value = values[arguments[1]], fault != .missingValues else {
-            return Array("$-1\r\n".utf8)
-        }
-        if fault == .readErrors { return Array("-ERR not today\r\n".utf8) }
-        let shown = fault == .wrongValues ? Array(value.reversed()) : value
-        return Array("$\(value.count)\r\n".utf8) + shown + Array("\r\n".utf8)
     }
 
     /// Removes and returns the first complete command in `bytes`, or nil if there is none.
