@@ -163,6 +163,28 @@ public struct GrepQuery: Hashable, Sendable {
 }
 
 extension GrepQuery {
+    /// The elements of an encoded query, in order. Jobs store this encoding, so add new ones at the
+    /// end.
+    package static let fields: [GrepField] = [
+        .text(\.pattern), .switches, .output, .binary, .count(\.contextBefore),
+        .count(\.contextAfter), .keyPrefix, .optionalCount(\.limit),
+        .optionalCount(\.limitPerDocument), .texts(\.filter.globs), .texts(\.filter.required),
+        .texts(\.filter.excluded), .contentType, .bound(\.filter.newerThan, \.filter.notBefore),
+        .bound(\.filter.olderThan, \.filter.before), .optionalText(\.filter.jsonPath),
+        .optionalText(\.cursor), .optionalCount(\.maxBytes), .optionalCount(\.maxReplyBytes),
+        .atLeast, .optionalCount(\.database), .consistency, .order, .grouping, .partitions,
+    ]
+
+    /// The bit of each Boolean property in `GrepField.switches`. Bits 6 and 7 hold the target.
+    package static let switches: [(bit: UInt64, path: GrepField.Path<Bool>)] = [
+        (0, \.options.isLiteral), (1, \.options.ignoresCase), (2, \.options.wholeWords),
+        (3, \.options.inverted), (4, \.options.endsLinesWithCRLF), (5, \.options.searchesAllOwners),
+        (8, \.renewsTimeout), (9, \.options.decodesMatches), (10, \.options.selectsWholeKeys),
+    ]
+
+    /// Maximum length of a cursor in characters: the longest key plus the other fields, in Base64.
+    package static let maxCursorLength = (Key.maxLength + 80) * 4 / 3 + 3
+
     /// A key and a version of it that the client has read or written. See `GrepQuery.atLeast`.
     public struct KeyVersion: Hashable, Sendable {
         /// The key that was read or written.

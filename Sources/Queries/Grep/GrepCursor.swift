@@ -13,9 +13,6 @@ package struct GrepCursor: Equatable {
     var before: WallTime?
 
     private static let format: UInt8 = 1
-    /// Maximum length of the encoded cursor in characters: the longest key plus the other fields,
-    /// in Base64.
-    package static let maxLength = (Key.maxLength + 80) * 4 / 3 + 3
 
     func encoded(for query: GrepQuery, cluster: NodeID) -> String {
         var body = ByteWriter(capacity: position.key.bytes.count + 64)
@@ -40,7 +37,7 @@ package struct GrepCursor: Equatable {
 
     /// Decodes a client's cursor. Throws unless this cluster issued it for the same query.
     init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(Failure) {
-        guard text.utf8.count <= Self.maxLength, let body = Self.seal(of: cluster).body(of: text)
+        guard text.utf8.count <= GrepQuery.maxCursorLength, let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
         var reader = ByteReader(body)
         guard reader.readUInt8() == Self.format, let fingerprint = reader.readUInt64(),

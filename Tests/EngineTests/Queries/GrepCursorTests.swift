@@ -36,7 +36,7 @@ struct GrepCursorTests {
             notBefore: WallTime(milliseconds: 1_700_000_000_000))
         for cursor in [Self.cursor, longest, GrepCursor(GrepPosition(key: "k"), notBefore: nil)] {
             let text = cursor.encoded(for: Self.query, cluster: Self.cluster)
-            #expect(text.utf8.count <= GrepCursor.maxLength)
+            #expect(text.utf8.count <= GrepQuery.maxCursorLength)
             var query = Self.query
             query.limit = 3
             query.cursor = text

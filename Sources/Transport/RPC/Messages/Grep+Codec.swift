@@ -2,30 +2,35 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ query: GrepQuery) {
-        writeArray(count: GrepQuery.fieldCount)
-        write(query.pattern)
-        var options = UInt64(query.options.bits | query.target.rawValue << 6)
-        if query.options.decodesMatches { options |= 512 }
-        if query.options.selectsWholeKeys { options |= 1024 }
-        write(options | (query.renewsTimeout ? 256 : 0))
-        write(UInt64(query.output.rawValue))
-        write(UInt64(query.binary.rawValue))
-        write(count: query.contextBefore)
-        write(count: query.contextAfter)
-        write(binary: query.keyPrefix)
-        write(optional: query.limit)
-        write(optional: query.limitPerDocument)
-        write(query.filter)
-        if let cursor = query.cursor { write(cursor) } else { writeNil() }
-        write(optional: query.maxBytes)
-        write(optional: query.maxReplyBytes)
-        write(query.atLeast)
-        write(optional: query.database)
-        write(query.consistency == .quorum)
-        write(UInt64(query.order.rawValue))
-        write(grouping: query.grouping)
-        guard let partitions = query.partitions else { return writeNil() }
-        write(binary: PackedUInt16.encode(partitions.elements.map(\.number)))
+        writeArray(count: GrepQuery.fields.count)
+        for field in GrepQuery.fields { write(field, of: query) }
+    }
+
+    private mutating func write(_ field: GrepField, of query: GrepQuery) {
+        switch field {
+        case .text(let path): write(query[keyPath: path])
+        case .optionalText(let path):
+            if let text = query[keyPath: path] { write(text) } else { writeNil() }
+        case .texts(let path):
+            writeArray(count: query[keyPath: path].count)
+            for text in query[keyPath: path] { write(text) }
+        case .count(let path): write(count: query[keyPath: path])
+        case .optionalCount(let path): write(optional: query[keyPath: path])
+        case .bound(let age, let time):
+            writeBound(age: query[keyPath: age], time: query[keyPath: time])
+        case .switches: write(query.switchBits)
+        case .output: write(UInt64(query.output.rawValue))
+        case .binary: write(UInt64(query.binary.rawValue))
+        case .keyPrefix: write(binary: query.keyPrefix)
+        case .contentType: write(optional: query.filter.contentType.map { Int($0.rawValue) })
+        case .atLeast: write(query.atLeast)
+        case .consistency: write(query.consistency == .quorum)
+        case .order: write(UInt64(query.order.rawValue))
+        case .grouping: write(grouping: query.grouping)
+        case .partitions:
+            guard let partitions = query.partitions else { return writeNil() }
+            write(binary: PackedUInt16.encode(partitions.elements.map(\.number)))
+        }
     }
 
     /// Writes nil, or an array of the kind and its argument.
@@ -52,17 +57,6 @@ extension MsgpackWriter {
             write(seen.key)
             write(seen.version)
         }
-    }
-
-    private mutating func write(_ filter: DocumentFilter) {
-        for texts in [filter.globs, filter.required, filter.excluded] {
-            writeArray(count: texts.count)
-            for text in texts { write(text) }
-        }
-        if let type = filter.contentType { write(UInt64(type.rawValue)) } else { writeNil() }
-        writeBound(age: filter.newerThan, time: filter.notBefore)
-        writeBound(age: filter.olderThan, time: filter.before)
-        if let path = filter.jsonPath { write(path) } else { writeNil() }
     }
 
     /// Writes an absolute time as a number, and a relative age as a one-element array.
@@ -127,45 +121,67 @@ extension MsgpackWriter {
 }
 
 extension GrepQuery {
-    fileprivate static let fieldCount = 25
+    /// The number of fields in the queries that 0.1.0 stored with its jobs.
+    fileprivate static let minFieldCount = 25
+
+    fileprivate var switchBits: UInt64 {
+        var bits = UInt64(target.rawValue) << 6
+        for (bit, path) in Self.switches where self[keyPath: path] { bits |= 1 << bit }
+        return bits
+    }
 }
 
 extension MsgpackReader {
     package mutating func readGrepQuery(
         skipsUnknownFields: Bool = true
     ) throws(MsgpackError) -> GrepQuery {
-        let count = GrepQuery.fieldCount
-        guard try readArrayCount(upTo: skipsUnknownFields ? count : Int.max) == count else {
-            throw .invalid("an array of \(count) elements")
+        let fields = GrepQuery.fields
+        let count = try readArrayCount(upTo: skipsUnknownFields ? fields.count : Int.max)
+        guard (GrepQuery.minFieldCount...fields.count).contains(count) else {
+            throw .invalid("an array of \(fields.count) elements")
         }
-        var query = GrepQuery(try readString())
-        try readOptions(into: &query)
-        guard let output = GrepQuery.Output(rawValue: try readUInt8()) else {
-            throw .invalid("a grep output mode")
-        }
-        query.output = output
-        guard let binary = GrepQuery.BinaryMode(rawValue: try readUInt8()) else {
-            throw .invalid("a mode for binary documents")
-        }
-        query.binary = binary
-        query.contextBefore = try readCount()
-        query.contextAfter = try readCount()
-        query.keyPrefix = try readKeyPrefix()
-        query.limit = try readOptionalCount()
-        query.limitPerDocument = try readOptionalCount()
-        query.filter = try readDocumentFilter()
-        if try !readNilIfPresent() { query.cursor = try readString() }
-        query.maxBytes = try readOptionalCount()
-        query.maxReplyBytes = try readOptionalCount()
-        query.atLeast = try readSeen()
-        query.database = try readOptionalCount()
-        query.consistency = try readBool() ? .quorum : .one
-        guard let order = GrepQuery.Order(rawValue: try readUInt8()) else {
-            throw .invalid("an order of hits")
-        }
-        (query.order, query.grouping) = (order, try readGrouping())
-        if try !readNilIfPresent() { query.partitions = PartitionSet(try readPartitions()) }
+        var query = GrepQuery("")
+        for field in fields.prefix(count) { try read(field, into: &query) }
+        guard query.filter.sizeProblem == nil
+        else { throw .invalid("a document filter within the count and length limits") }
         return query
+    }
+
+    private mutating func read(_ field: GrepField, into query: inout GrepQuery) throws(MsgpackError)
+    {
+        switch field {
+        case .text(let path): query[keyPath: path] = try readString()
+        case .optionalText(let path):
+            query[keyPath: path] = try readNilIfPresent() ? nil : try readString()
+        case .texts(let path):
+            query[keyPath: path] = try readList { (reader) throws(MsgpackError) in
+                try reader.readString()
+            }
+        case .count(let path): query[keyPath: path] = try readCount()
+        case .optionalCount(let path): query[keyPath: path] = try readOptionalCount()
+        case .bound(let age, let time):
+            (query[keyPath: age], query[keyPath: time]) = try readBound()
+        case .switches: try readSwitches(into: &query)
+        case .output: query.output = try readMode("a grep output mode")
+        case .binary: query.binary = try readMode("a mode for binary documents")
+        case .keyPrefix: query.keyPrefix = try readKeyPrefix()
+        case .contentType:
+            if try readNilIfPresent() { return }
+            query.filter.contentType = ContentType(rawValue: try readUInt8())
+        case .atLeast: query.atLeast = try readSeen()
+        case .consistency: query.consistency = try readBool() ? .quorum : .one
+        case .order: query.order = try readMode("an order of hits")
+        case .grouping: query.grouping = try readGrouping()
+        case .partitions:
+            if try !readNilIfPresent() { query.partitions = PartitionSet(try readPartitions()) }
+        }
+    }
+
+    private mutating func readMode<Mode: RawRepresentable<UInt8>>(_ expected: String)
+        throws(MsgpackError) -> Mode
+    {
+        guard let mode = Mode(rawValue: try readUInt8()) else { throw .invalid(expected) }
+        return mode
     }
 
     private mutating func readGrouping() throws(MsgpackError) -> GrepGrouping? {
@@ -219,22 +235,6 @@ extension MsgpackReader {
             seen.append(GrepQuery.KeyVersion(key, try readVersion()))
         }
         return seen
-    }
-
-    private mutating func readDocumentFilter() throws(MsgpackError) -> DocumentFilter {
-        var filter = DocumentFilter()
-        filter.globs = try readList { (reader) throws(MsgpackError) in try reader.readString() }
-        filter.required = try readList { (reader) throws(MsgpackError) in try reader.readString() }
-        filter.excluded = try readList { (reader) throws(MsgpackError) in try reader.readString() }
-        if try !readNilIfPresent() {
-            filter.contentType = ContentType(rawValue: try readUInt8())
-        }
-        (filter.newerThan, filter.notBefore) = try readBound()
-        (filter.olderThan, filter.before) = try readBound()
-        if try !readNilIfPresent() { filter.jsonPath = try readString() }
-        guard filter.sizeProblem == nil
-        else { throw .invalid("a document filter within the count and length limits") }
-        return filter
     }
 
     package mutating func readGrepBatch() throws(MsgpackError) -> GrepBatch {
@@ -315,35 +315,12 @@ extension MsgpackReader {
         return numbers.map(Partition.init(number:))
     }
 
-    /// Reads six bits of grep options, and the target above them. Unknown bits are rejected,
-    /// because ignoring them would change the meaning of the query.
-    private mutating func readOptions(into query: inout GrepQuery) throws(MsgpackError) {
+    /// Reads the Boolean options and the target. Unknown bits are rejected, because ignoring them
+    /// would change the meaning of the query.
+    private mutating func readSwitches(into query: inout GrepQuery) throws(MsgpackError) {
         let bits = try readUInt()
-        guard bits < 2048, let target = GrepQuery.Target(rawValue: UInt8(bits >> 6 & 3)) else {
-            throw .invalid("known grep options")
-        }
-        (query.options, query.target) = (GrepQuery.Options(bits: UInt8(bits & 63)), target)
-        query.renewsTimeout = bits & 256 != 0
-        query.options.decodesMatches = bits & 512 != 0
-        query.options.selectsWholeKeys = bits & 1024 != 0
-    }
-}
-
-extension GrepQuery.Options {
-    fileprivate var bits: UInt8 {
-        let matching: UInt8 =
-            (isLiteral ? 1 : 0) | (ignoresCase ? 2 : 0) | (wholeWords ? 4 : 0) | (inverted ? 8 : 0)
-            | (endsLinesWithCRLF ? 16 : 0)
-        return searchesAllOwners ? matching | 32 : matching
-    }
-
-    fileprivate init(bits: UInt8) {
-        self.init()
-        isLiteral = bits & 1 != 0
-        ignoresCase = bits & 2 != 0
-        wholeWords = bits & 4 != 0
-        inverted = bits & 8 != 0
-        endsLinesWithCRLF = bits & 16 != 0
-        searchesAllOwners = bits & 32 != 0
+        if let target = GrepQuery.Target(rawValue: UInt8(bits >> 6 & 3)) { query.target = target }
+        for (bit, path) in GrepQuery.switches { query[keyPath: path] = bits >> bit & 1 != 0 }
+        guard query.switchBits == bits else { throw .invalid("known grep options") }
     }
 }
