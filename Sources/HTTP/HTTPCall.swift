@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineJSON
 import GrepvineReplication
+import GrepvineReports
 import GrepvineSearch
 import GrepvineServices
 import GrepvineTransport

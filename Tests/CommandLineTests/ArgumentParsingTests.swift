@@ -72,8 +72,8 @@ struct ArgumentParsingTests {
         var parser = ArgumentParser(command, argv, over: ResolvedSettings(command.settings))
         try parser.parse()
         #expect(parser.arguments == [RawArgument(Self.latin1)])
-        #expect(parser.values.rawValue("prefix")?.bytes == Self.latin1)
-        #expect(parser.values.rawValue("strip")?.bytes == Self.latin1)
+        #expect(parser.values[.addedPrefix].bytes == Self.latin1)
+        #expect(parser.values[.strip].bytes == Self.latin1)
         #expect(
             try ValueArgumentReader.bytes(RawArgument(Self.latin1), ToolRun.console())
                 == Self.latin1)
@@ -160,7 +160,7 @@ struct ArgumentParsingTests {
     func defaultPort() throws {
         let values = try ToolRun.values("get", ["k", "--server", "n1,[::1],n2:8000"]).values
         #expect(
-            values.addresses("server").map(\.description) == ["n1:7946", "[::1]:7946", "n2:8000"])
+            values[.server].map(\.description) == ["n1:7946", "[::1]:7946", "n2:8000"])
         for text in ["tcp://n1", "::1", "", "n1:", "n1:0", "n1:70000"] {
             #expect(AddressFormat.parse(text, port: 7946) == nil, "\(text)")
         }

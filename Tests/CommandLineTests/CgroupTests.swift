@@ -26,7 +26,7 @@ struct CgroupTests {
     ) throws -> String {
         var values = try ToolRun.values(command, arguments).values
         try values.followCgroupLimit(on: ToolRun.console(files: files))
-        return values.text("max-memory")
+        return values.input(of: .maxMemory).value()
     }
 
     @Test("the default is half of the lowest limit of the group and its parents")
@@ -49,7 +49,7 @@ struct CgroupTests {
         var values = try ToolRun.values("serve", []).values
         let files = Self.version1(limit: mebibytes << 20)
         try values.followCgroupLimit(on: ToolRun.console(files: files))
-        #expect((values.optionalText("client-memory") ?? "unset") == expected)
+        #expect((values.input(of: .clientMemory).text ?? "unset") == expected)
     }
 
     @Test("the default of --grep-threads follows the affinity mask and the lowest CPU quota")
@@ -57,7 +57,7 @@ struct CgroupTests {
         func threads(_ files: [String: String], _ arguments: [String] = []) throws -> String {
             var values = try ToolRun.values("serve", arguments).values
             try values.followCgroupLimit(on: ToolRun.console(files: files))
-            return values.text("grep-threads")
+            return values.input(of: .grepThreads).value()
         }
         var files = Self.version2
         files["/proc/self/status"] = "Cpus_allowed:\t3,000000f0\nCpus_allowed_list:\t4-7,32-33\n"

@@ -41,7 +41,7 @@ struct CommandTreeTests {
             try parser.parse()
             #expect(found.arity.contains(parser.arguments.count), "\(example.line)")
         }
-        let flags = Set(command.settings.map(\.flag))
+        let flags = Set(command.settings)
         #expect(flags.isSuperset(of: command.commonFlags))
     }
 

@@ -202,6 +202,6 @@ struct OutputFormatTests {
         ] as [(String, [String: String], Bool, Bool)])
     func color(choice: String, variables: [String: String], isTerminal: Bool, expected: Bool) {
         let console = ToolRun.console(isTerminal: isTerminal, variables: variables)
-        #expect(console.usesColor(choice) == expected)
+        #expect(ColorChoice(rawValue: choice).map { console.usesColor($0) } == expected)
     }
 }

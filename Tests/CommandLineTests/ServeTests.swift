@@ -45,7 +45,7 @@ struct ServeTests {
             "--insecure", "--client-host", "h", "--client-port", "3", "--client-resp-port", "4",
         ]
         + Setting.gossip.flatMap { setting -> [String] in
-            guard case .byPreset(_, _, let wan) = setting.defaultValue else { return [] }
+            guard case .byPreset(_, _, _, let wan) = setting.defaultValue else { return [] }
             return ["--\(setting.flag)", wan]
         }
 

@@ -74,7 +74,7 @@ struct SettingTests {
 
     @Test("a node without settings is named after its host and the default port")
     func defaultNameAndPort() throws {
-        #expect(try ToolRun.values("serve", []).values.text("name") == "box-7946")
+        #expect(try ToolRun.values("serve", []).values.input(of: .nodeName).text == "box-7946")
     }
 
     @Test(

@@ -1,3 +1,5 @@
+import GrepvineReports
+
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
 @testable import GrepvineHTTP

@@ -88,7 +88,8 @@ struct DocumentTests {
     func flagsExist() {
         let declared = Set(
             Repository.swiftFiles.filter {
-                ["Sources/grepvine/", "Sources/Tools/"].contains(where: $0.path.hasPrefix)
+                ["Sources/grepvine/", "Sources/Tools/", "Sources/Reports/GrepOption"]
+                    .contains(where: $0.path.hasPrefix)
             }
             .flatMap(\.tokens).filter { $0.kind == .string }
             .map { Self.normalised($0.text) })

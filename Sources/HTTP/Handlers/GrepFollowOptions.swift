@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineJSON
+import GrepvineReports
 import GrepvineTransport
 
 /// The options of `/v1/grep` that make it follow new matches. The Redis command and jobs do not
@@ -15,8 +15,8 @@ struct GrepFollowOptions {
     ]
 
     /// The options of a grep that bound or refine a single search.
-    private static let incompatible = [
-        "limit", "maxreplybytes", "timeout", "atleast", "sort", "sortr", "total", "countby",
+    private static let incompatible: [GrepOption] = [
+        .limit, .maxReplyBytes, .timeout, .atLeast, .sort, .sortReverse, .total, .countBy,
     ]
 
     /// Takes the parameter if it is one of these options, and returns whether it is.
@@ -43,7 +43,7 @@ struct GrepFollowOptions {
             if values["existing"] == false { throw .badRequest("existing=false requires follow") }
             return nil
         }
-        if let name = Self.incompatible.first(where: grep.has) {
+        if let name = Self.incompatible.first(where: grep.has)?.name {
             throw .badRequest("follow and \(name) are mutually exclusive")
         }
         var query = ChangeQuery()

@@ -1,5 +1,5 @@
-import GrepvineEngine
 import GrepvineJSON
+import GrepvineReports
 import GrepvineTransport
 
 extension GrepRequestBuilder {

@@ -11,10 +11,8 @@ struct HTTPJobHandler: HTTPHandler {
     let action: Action
 
     /// The grep options that select documents. The others shape or limit a reply.
-    static let options = [
-        "prefix", "glob", "db", "type", "jsonpath", "fixed", "ignorecase", "word", "invert",
-        "raw", "keynames", "unreadable", "and", "not", "newerthan", "olderthan",
-    ]
+    static let options = GrepOption.table.filter { ![.extent, .output].contains($0.role) }.map(
+        \.name)
     /// The valid values of `ttl_ms`.
     static let lifetimes = 1...Int(GrepJob.lifetimes.upperBound.wholeMilliseconds)
 

@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineJSON
+import GrepvineReports
 
 /// The declaration of one argument of a tool. Its schema and its validation both derive from it.
 struct MCPParameter: Sendable {
@@ -34,18 +34,23 @@ struct MCPParameter: Sendable {
         "prefix", "Only keys that begin with this text. End a folder with /. Default: all keys.")
     static let cursor = MCPParameter(
         "cursor", "The cursor of the previous result. Repeat the other arguments unchanged.")
-    static let filters = [
-        MCPParameter("pattern", "A regular expression that a line must match."),
-        MCPParameter("and", .texts, "Patterns that must also match, on any line of the document."),
-        MCPParameter("not", .texts, "Patterns that must match no line of the document."),
-        MCPParameter("json_path", "Only JSON documents that satisfy this, such as $.n > 5."),
-        MCPParameter("literal", .flag, "Take the patterns as plain text."),
-        MCPParameter("ignore_case", .flag, "Match regardless of case."),
-    ]
-    static let ages = [
-        MCPParameter("newer_than", "Only documents written since: 15m, 2d, or an RFC 3339 time."),
-        MCPParameter("older_than", "Only documents last written before; see newer_than."),
-    ]
+
+    /// Returns the pattern and the grep options that have one of these roles.
+    static func grep(_ roles: [GrepOption.Role]) -> [MCPParameter] {
+        var parameters = [MCPParameter("pattern", "A regular expression that a line must match.")]
+        for option in GrepOption.table where roles.contains(option.role) {
+            guard let spelling = option.mcp else { continue }
+            let kind: Kind =
+                switch option.kind {
+                case .flag: .flag
+                case .number(let range, _):
+                    .integer(range.lowerBound...(spelling.max ?? range.upperBound))
+                case .bytes, .text, .keyVersion: spelling.isList ? .texts : .text
+                }
+            parameters.append(MCPParameter(spelling.name, kind, option.help(for: spelling)))
+        }
+        return parameters
+    }
 
     /// An optional argument allows null, because strict agent libraries send every argument.
     var schema: OpenAPISchema {
@@ -131,18 +136,17 @@ struct MCPArguments {
         return bytes
     }
 
-    /// Returns the grep of the filters and of `names`, which are grep options with underscores.
+    /// Returns the grep of the arguments that `MCPParameter.grep` declares for these roles.
     /// Agents send false or an empty string for an argument that they do not need.
-    func grep(_ names: [String] = [], defaultPattern: String? = "") throws(Failure)
+    func grep(_ roles: [GrepOption.Role], defaultPattern: String? = "") throws(Failure)
         -> GrepRequestBuilder
     {
         do throws(GrepOptionError) {
             let pattern = text("pattern") ?? defaultPattern
             var builder = try GrepRequestBuilder(pattern: pattern.map { Array($0.utf8) })
-            for name in names + (MCPParameter.filters + MCPParameter.ages).map(\.name) {
-                guard let value = values[name], value != .text(""), value != .bool(false),
-                    let option = GrepOption.named(
-                        name == "literal" ? "fixed" : name.filter { $0 != "_" })
+            for option in GrepOption.table where roles.contains(option.role) {
+                guard let name = option.mcp?.name, let value = values[name], value != .text(""),
+                    value != .bool(false)
                 else { continue }
                 try builder.set(option, value)
             }

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReports
 
 extension HTTPRoute {
     /// The two forms of a grep. `GrepRequestBuilder` checks their options.
@@ -10,7 +10,7 @@ extension HTTPRoute {
             permission: .operation(Operation(.grep)), checksQuery: false,
             parameters: [.query("pattern", .string, "A regular expression.")]
                 + GrepOption.table.map { option in
-                    .query(option.name, option.querySchema, option.summary)
+                    .query(option.name, option.querySchema, option.help)
                 } + GrepFollowOptions.all.map { .query($0.key, .flag, $0.value) },
             responses: grepResponses, handler: { _ in HTTPGrepHandler() }),
         HTTPRoute(
@@ -51,11 +51,6 @@ extension HTTPRoute {
 }
 
 extension GrepOption {
-    fileprivate var summary: String {
-        if name == "db" { return "The Redis database to search." }
-        return "The option \(name.uppercased()) of the GREP command."
-    }
-
     /// The schema of the option as a query parameter.
     fileprivate var querySchema: OpenAPISchema {
         if case .flag = kind { return .flag }

@@ -18,14 +18,14 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        let extra = (values.optionalText("rules") ?? "").split(separator: " ").map(String.init)
-        guard values["role"] != nil || !extra.isEmpty else {
+        let extra = (values[.rules] ?? "").split(separator: " ").map(String.init)
+        guard values.isSet(.role) || !extra.isEmpty else {
             throw CommandError("--role or --rules is required")
         }
         var rules = try ["on"] + invocation.grantedRules() + extra
-        if !values.toggle("certificate-only") {
+        if !values[.certificateOnly] {
             rules.append(">" + (try CredentialLoader.newPassword(values, invocation.console)))
-        } else if values["password-file"] != nil {
+        } else if values.isSet(.newPasswordFile) {
             throw CommandError("--certificate-only and --password-file cannot be used together")
         }
         let name = "\(invocation.arguments[0])"
@@ -66,15 +66,15 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        guard values["role"] != nil else { throw CommandError("--role is required") }
+        guard values.isSet(.role) else { throw CommandError("--role is required") }
         let report = try await invocation.send(
             .createToken(
-                rules: try invocation.grantedRules(), lifetime: values.optionalDuration("expires"),
-                comment: values.optionalText("comment") ?? ""))
+                rules: try invocation.grantedRules(), lifetime: values[.tokenLifetime],
+                comment: values[.comment] ?? ""))
         guard let entry = report.tokens.first else {
             throw CommandError("the node's response holds no token")
         }
-        if !values.toggle("json") {
+        if !values[.json] {
             invocation.console.printMessage(
                 "grepvine: created token \(entry.name);"
                     + " expires: \(entry.expiry?.rfc3339 ?? "never")"
@@ -112,8 +112,8 @@ extension Command {
 extension Invocation {
     /// Returns the ACL rules for `--role`, `--prefix` and the limits.
     fileprivate func grantedRules() throws(CommandError) -> [String] {
-        let prefixes = values.texts("prefix")
-        let role = values.optionalText("role").flatMap(Role.init(rawValue:))
+        let prefixes = values[.rolePrefixes]
+        let role = values[.role]
         guard role != nil || prefixes.isEmpty else { throw CommandError("--prefix needs --role") }
         // An unset shell variable must not grant all keys.
         guard !prefixes.contains("") else { throw CommandError("--prefix must not be empty") }
@@ -122,9 +122,9 @@ extension Invocation {
                 "--prefix cannot limit the role admin, which can grant itself any right")
         }
         var limits = AccountLimits()
-        limits.requestsPerSecond = values.optionalInteger("limit-requests")
-        limits.connections = values.optionalInteger("limit-connections")
-        limits.greps = values.optionalInteger("limit-greps")
+        limits.requestsPerSecond = values[.limitRequests]
+        limits.connections = values[.limitConnections]
+        limits.greps = values[.limitGreps]
         return (role?.rules(prefixes: prefixes) ?? []) + limits.rules
     }
 
@@ -134,7 +134,7 @@ extension Invocation {
 
     fileprivate func print(_ rows: [[String]], json: (inout JSONWriter) -> Void) {
         console.output.write(
-            values.toggle("json") ? JSONWriter.line(json) : TextTable.text(rows, leftAligned: 4))
+            values[.json] ? JSONWriter.line(json) : TextTable.text(rows, leftAligned: 4))
     }
 
     /// Prints the result of a change, and names the nodes that have not confirmed it.

@@ -9,31 +9,30 @@ enum CredentialLoader {
     static func configured(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
         -> GrepvineCredentials?
     {
-        let flags = values.settings.filter { $0.key != nil }.map(\.flag)
-        func choose(_ names: String...) throws(CommandError) -> String? {
-            let given = names.filter { flags.contains($0) && values[$0] != nil }
-            let explicit = given.filter {
-                if case .flag? = values[$0]?.origin { true } else { false }
-            }
+        func choose(_ settings: Setting...) throws(CommandError) -> Setting? {
+            let given = settings.filter(values.isSet)
+            let explicit = given.filter(values.isExplicit)
             let chosen = explicit.isEmpty ? given : explicit
             guard chosen.count < 2 else {
-                throw CommandError("--\(chosen[0]) and --\(chosen[1]) cannot be used together")
+                throw CommandError(
+                    "--\(chosen[0].flag) and --\(chosen[1].flag) cannot be used together")
             }
             return chosen.first
         }
-        func secret(_ flag: String) throws(CommandError) -> String {
-            flag.hasSuffix("-file") ? try read(flag, values, console) : values.text(flag)
+        func secret(_ flag: Setting) throws(CommandError) -> String {
+            if let file = flag as? Flag<RawArgument?> { return try read(file, values, console) }
+            return values.input(of: flag).value()
         }
-        switch try choose("token", "token-file", "user") {
+        switch try choose(.token, .tokenFile, .user) {
         case nil:
-            guard let flag = try choose("password", "password-file") else { return nil }
-            throw CommandError("--\(flag) needs --user")
-        case "user":
-            guard let flag = try choose("password", "password-file") else {
+            guard let flag = try choose(.password, .passwordFile) else { return nil }
+            throw CommandError("--\(flag.flag) needs --user")
+        case Setting.user?:
+            guard let user = values[.user], let flag = try choose(.password, .passwordFile) else {
                 throw CommandError(
                     "--user needs a password; set GREPVINE_PASSWORD, or use --password-file")
             }
-            return .password(user: values.text("user"), password: try secret(flag))
+            return .password(user: user, password: try secret(flag))
         case let flag?: return .token(try secret(flag))
         }
     }
@@ -42,7 +41,7 @@ enum CredentialLoader {
     static func newPassword(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
         -> String
     {
-        if values["password-file"] != nil { return try read("password-file", values, console) }
+        if values.isSet(.newPasswordFile) { return try read(.newPasswordFile, values, console) }
         guard console.errors.isTerminal, isatty(STDIN_FILENO) == 1 else {
             return try line(in: console.readFile("/dev/stdin"), from: "standard input")
         }
@@ -59,13 +58,13 @@ enum CredentialLoader {
     }
 
     /// Returns the one line of the file that a flag names.
-    static func read(_ flag: String, _ values: ResolvedSettings, _ console: Console)
+    static func read(_ flag: Flag<RawArgument?>, _ values: ResolvedSettings, _ console: Console)
         throws(CommandError) -> String
     {
-        guard let path = values.rawValue(flag), let bytes = try? console.readFile(path) else {
-            throw CommandError("cannot read the file that --\(flag) names")
+        guard let path = values[flag], let bytes = try? console.readFile(path) else {
+            throw CommandError("cannot read the file that --\(flag.flag) names")
         }
-        return try line(in: bytes, from: "the file that --\(flag) names")
+        return try line(in: bytes, from: "the file that --\(flag.flag) names")
     }
 
     private static func line(in bytes: [UInt8], from source: String) throws(CommandError) -> String

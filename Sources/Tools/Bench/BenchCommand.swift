@@ -10,7 +10,9 @@ extension Command {
             "Exit code 1 means that a reply was an error, a miss or the wrong value.",
         ]
     ) { invocation in
-        if !invocation.values.texts("grep").isEmpty { return try await GrepBench(invocation).run() }
+        if !invocation.values[.benchPatterns].isEmpty {
+            return try await GrepBench(invocation).run()
+        }
         return try await ClusterBench(invocation).run()
     }
 }

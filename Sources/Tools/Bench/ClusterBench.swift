@@ -23,10 +23,10 @@ struct ClusterBench {
         values = invocation.values
         access = invocation.cluster
         workload = ClusterBenchWorkload(
-            keys: values.integer("keys"), size: values.integer("size"),
-            level: values.consistency("consistency"), clients: values.integer("clients"),
-            prefix: Array(values.text("prefix").utf8), rate: values.optionalInteger("rate"))
-        let mode = values.text("mode")
+            keys: values[.benchKeys], size: values[.size],
+            level: values[.consistency], clients: values[.clients],
+            prefix: Array(values[.benchPrefix].utf8), rate: values[.benchRate])
+        let mode = values[.mode]
         modes = Mode.allCases.filter { mode == "both" || mode == $0.rawValue }
     }
 
@@ -44,20 +44,20 @@ struct ClusterBench {
     }
 
     private func deleteKeys() async throws {
-        guard !values.toggle("keep-keys") else { return }
+        guard !values[.keepKeys] else { return }
         try await access.use { try await workload.delete(workload.key, $0) }
-        if values.texts("test").contains(BenchOperation.incr.rawValue) {
+        if values[.test].contains(.incr) {
             try await access.use { try await workload.delete(workload.counter, $0) }
         }
     }
 
     private func loadAndMeasure() async throws -> ExitCode {
-        if !values.toggle("skip-load") {
+        if !values[.skipLoad] {
             try await access.use { try await workload.load($0) }
             console.printMessage("loaded \(BenchReport.grouped(workload.keys)) keys")
         }
         var results: [ClusterBenchResult] = []
-        for operation in values.texts("test").compactMap(BenchOperation.init) {
+        for operation in values[.test] {
             results += try await measure(operation)
         }
         report(results)
@@ -66,14 +66,14 @@ struct ClusterBench {
 
     private func measure(_ operation: BenchOperation) async throws -> [ClusterBenchResult] {
         var rounds = [[BenchRoundMeasurements]](repeating: [], count: modes.count)
-        for number in 0..<values.integer("rounds") {
+        for number in 0..<values[.rounds] {
             // A round leaves background work, such as indexing, so the order alternates too.
             let order = Array(modes.enumerated())
             for (index, mode) in number.isMultiple(of: 2) ? order : order.reversed() {
-                let seed = UInt64(values.integer("seed")) + UInt64(number)
+                let seed = UInt64(values[.seed]) + UInt64(number)
                 let round = try await (mode == .proxy ? access.proxied : access).use {
                     try await workload.round(
-                        operation, $0, for: .seconds(values.integer("seconds")), seed: seed)
+                        operation, $0, for: .seconds(values[.seconds]), seed: seed)
                 }
                 rounds[index].append(round)
             }
@@ -87,20 +87,20 @@ struct ClusterBench {
     }
 
     private func report(_ results: [ClusterBenchResult]) {
-        guard !values.toggle("json") else {
+        guard !values[.json] else {
             return console.output.write(ClusterBenchFormatter.json(results))
         }
         console.printMessage(
-            "\(values.integer("clients")) concurrent requests,"
+            "\(values[.clients]) concurrent requests,"
                 + " \(BenchReport.grouped(workload.keys)) keys, \(workload.size)-byte values,"
                 + " consistency \(workload.level?.rawValue ?? "default"), median of"
-                + " \(values.integer("rounds")) × \(values.integer("seconds")) s")
+                + " \(values[.rounds]) × \(values[.seconds]) s")
         console.output.write(ClusterBenchFormatter.table(results))
     }
 }
 
 /// The command that a benchmark measures.
-enum BenchOperation: String, CaseIterable, Sendable {
+enum BenchOperation: String, CaseIterable, SettingValue, Sendable {
     case get, set, incr
 }
 

@@ -17,9 +17,9 @@ struct GrepBench {
     init(_ invocation: Invocation) {
         access = invocation.cluster
         console = invocation.console
-        patterns = invocation.values.texts("grep")
-        level = invocation.values.consistency("consistency")
-        maxDuration = .seconds(invocation.values.integer("seconds"))
+        patterns = invocation.values[.benchPatterns]
+        level = invocation.values[.consistency]
+        maxDuration = .seconds(invocation.values[.seconds])
     }
 
     /// The measurements from all runs of one query.

@@ -17,9 +17,9 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         return try await invocation.cluster.use { client in
-            var wait = SyncWaiter(client, invocation.console, timeout: values.duration("timeout"))
+            var wait = SyncWaiter(client, invocation.console, timeout: values[.timeout])
             let isDone = try await wait.run()
-            wait.print(json: values.toggle("json"), isDone: isDone)
+            wait.print(json: values[.json], isDone: isDone)
             return isDone ? .success : .negative
         }
     }

@@ -20,10 +20,10 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         var faults = LinkFaults()
-        faults.drop = values.probability("drop")
-        faults.duplicate = values.probability("duplicate")
-        faults.delay = values.duration("delay")
-        faults.jitter = values.duration("jitter")
+        faults.drop = values[.drop]
+        faults.duplicate = values[.duplicate]
+        faults.delay = values[.delay]
+        faults.jitter = values[.jitter]
         guard faults != .none else {
             throw CommandError("no fault given; use --drop, --delay, --jitter or --duplicate")
         }
@@ -66,25 +66,25 @@ extension Command {
 extension Invocation {
     /// The peer named by `--peer`; nil for all peers.
     fileprivate var peer: String? {
-        let name = values.optionalText("peer")
+        let name = values[.peer]
         return name == "all" ? nil : name
     }
 
     fileprivate func set(_ faults: LinkFaults) async throws -> ExitCode {
         let directions: ChaosDirections =
-            switch values.text("direction") {
+            switch values[.direction] {
             case "in": .incoming
             case "out": .outgoing
             default: .both
             }
         return try await send(
-            .set(faults, peer: peer, directions, duration: values.optionalDuration("for")))
+            .set(faults, peer: peer, directions, duration: values[.faultDuration]))
     }
 
     fileprivate func send(_ request: ChaosRequest) async throws -> ExitCode {
         let report = try await cluster.proxied.use { try await $0.chaos(request) }
         console.output.write(
-            values.toggle("json") ? ChaosFormatter.json(report) : ChaosFormatter.table(report))
+            values[.json] ? ChaosFormatter.json(report) : ChaosFormatter.table(report))
         return .success
     }
 }

@@ -14,11 +14,11 @@ package struct ClientFactory: Sendable {
     private var credentialError: CommandError?
 
     init(_ values: ResolvedSettings, name: String, console: Console) {
-        configuration = ClientConfiguration(seeds: values.addresses("server"))
+        configuration = ClientConfiguration(seeds: values[.server])
         configuration.name = "grepvine \(name)"
         configuration.tls = Self.tls(values)
         lacksAuthority =
-            configuration.tls == nil && (values["tls-cert"] ?? values["tls-key"]) != nil
+            configuration.tls == nil && (values.isSet(.tlsCert) || values.isSet(.tlsKey))
         do {
             configuration.credentials = try CredentialLoader.configured(values, console)
         } catch {
@@ -26,28 +26,28 @@ package struct ClientFactory: Sendable {
         }
         switch name {
         case "grep", "keys", "backup create", "export":
-            configuration.grepTimeout = values.duration("timeout")
+            configuration.grepTimeout = values[.timeout]
         // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
         case "await-sync", "jobs wait", "watch": return
         case _ where Setting.rebalanceCommands.contains(name): return
-        default: configuration.timeout = values.duration("timeout")
+        default: configuration.timeout = values[.timeout]
         }
         // A slow node is also slow to answer the handshake. The seeds share a third of the time.
-        let share = values.duration("timeout") / (3 * max(1, configuration.seeds.count))
+        let share = values[.timeout] / (3 * max(1, configuration.seeds.count))
         configuration.connectTimeout = max(configuration.connectTimeout, min(share, .seconds(10)))
     }
 
     /// Returns the files that the TLS flags name, or nil if none is given. With `--token` or
     /// `--user`, the administrator's certificate in `--tls-dir` is not presented.
     private static func tls(_ values: ResolvedSettings) -> TLSConfiguration? {
-        let (certificate, key) = (values.optionalText("tls-cert"), values.optionalText("tls-key"))
-        var files = values.optionalText("tls-dir").map(TLSConfiguration.client)
-        if let ca = values.optionalText("tls-ca") {
+        let (certificate, key) = (values[.tlsCert], values[.tlsKey])
+        var files = values[.tlsDir].map(TLSConfiguration.client)
+        if let ca = values[.tlsCA] {
             files = files ?? TLSConfiguration(caFile: ca)
             files?.caFile = ca
         }
         if certificate != nil || key != nil
-            || ["token", "token-file", "user"].contains(where: { values[$0] != nil })
+            || [Setting.token, .tokenFile, .user].contains(where: values.isSet)
         {
             files?.certificateFile = certificate
             files?.keyFile = key

@@ -13,33 +13,33 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         var deletion = BulkKeyDeleter(
-            invocation.cluster, level: values.consistency("consistency"),
-            version: try values.version("retrying"))
-        let selectsByPattern = values.rawValue("prefix") != nil || !values.rawValues("glob").isEmpty
+            invocation.cluster, level: values[.consistency],
+            version: try values.version(.retrying))
+        let selectsByPattern = values[.keyPrefix] != nil || !values[.glob].isEmpty
         guard selectsByPattern != !invocation.arguments.isEmpty else {
             throw CommandError(
                 selectsByPattern
                     ? "keys cannot be combined with --prefix or --glob"
                     : "no key given; usage: grepvine del [FLAGS] KEY…")
         }
-        guard values.rawValue("prefix")?.isEmpty != true else {
+        guard values[.keyPrefix]?.isEmpty != true else {
             throw CommandError(
                 "--prefix must not be empty; use --glob '*' to delete all keys of a database")
         }
-        guard !values.texts("glob").contains("!") else {
+        guard !values[.glob].contains("!") else {
             throw CommandError("the glob ! is empty and protects no key; nothing was deleted")
         }
         guard deletion.version == nil || invocation.arguments.count == 1 else {
             throw CommandError("--retrying requires exactly one key")
         }
         guard selectsByPattern else {
-            let prefix = DatabaseKeyPrefix.prefix(values.optionalInteger("db") ?? 0)
+            let prefix = DatabaseKeyPrefix.prefix(values[.database] ?? 0)
             let keys = invocation.arguments.map { Key(prefix + $0.bytes) }
             try await invocation.cluster.use { await deletion.run(keys, $0) }
             return try deletion.report(to: invocation.console)
         }
         var pages = try KeyPager(values, fromAllOwners: true)
-        guard values.toggle("yes") else { return try await invocation.dryRun() }
+        guard values[.confirmDelete] else { return try await invocation.dryRun() }
         let remaining = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
         try await invocation.cluster.use { client in
             try await deletion.run(&pages, client)

@@ -8,11 +8,13 @@ import GrepvineTransport
 extension Invocation {
     /// Runs `keys --long` or `keys --json`. No request returns metadata alone, so values are read.
     func listKeyDetails() async throws -> ExitCode {
-        for flag in ["long", "json"] { try values.refuse(["count", "null"], with: flag) }
+        for flag in [Setting.long, .json] {
+            try values.refuse([.countKeys, .nullKeys], with: flag)
+        }
         var reader = try EntryReader(
-            values, maxBatchSize: 256, atQuorum: values.grepConsistency == .quorum)
+            values, maxBatchSize: 256, atQuorum: values[.keysConsistency] == .quorum)
         var (found, problems) = (false, [String]())
-        let isJSON = values.toggle("json")
+        let isJSON = values[.json]
         try await cluster.allowingValueSize(Record.maxValueSize).use { client in
             while !reader.isFinished, !console.output.isClosed {
                 for (key, result) in try await reader.next(client) {

@@ -16,16 +16,16 @@ extension Command {
                 + " exist, and 3 that --decode could not read all of the value."
         ]
     ) { invocation in
-        let level = invocation.values.consistency("consistency")
-        let version = try invocation.values.version("at-least")
+        let level = invocation.values[.consistency]
+        let version = try invocation.values.version(.atLeast)
         let entry = try await invocation.cluster.use {
             try await $0.get(invocation.key, consistency: level, atLeast: version)
         }
         guard var entry else { return invocation.reportNotFound() }
         let encodings: GrepEncodings =
-            invocation.values.toggle("decode") ? entry.removeEncodings(at: SystemClock.wall()) : []
+            invocation.values[.decode] ? entry.removeEncodings(at: SystemClock.wall()) : []
         let output = invocation.console.output
-        if invocation.values.toggle("json") {
+        if invocation.values[.json] {
             output.write(
                 bytes: EntryFormatter.json(entry, of: invocation.key, encodings: encodings))
         } else {
@@ -47,11 +47,11 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let value = try ValueArgumentReader.bytes(invocation.arguments[1], invocation.console)
-        if values.text("type") == "json", try !JSONFilter("$").matches(value.span.bytes) {
+        if values[.contentType] == .json, try !JSONFilter("$").matches(value.span.bytes) {
             throw CommandError("the value is not valid JSON; nothing was written")
         }
-        let expiration = values.optionalDuration("ttl").map(Expiration.after) ?? .never
-        let version = try values.version("retrying")
+        let expiration = values[.ttl].map(Expiration.after) ?? .never
+        let version = try values.version(.retrying)
         if version != nil, expiration != .never {
             throw CommandError(
                 "--retrying cannot be used with --ttl, because the expiry time would"
@@ -59,8 +59,8 @@ extension Command {
         }
         let receipt = try await invocation.cluster.allowingValueSize(value.count).use {
             try await $0.set(
-                invocation.key, value, contentType: .init(name: values.text("type")),
-                expiration: expiration, consistency: values.consistency("consistency"),
+                invocation.key, value, contentType: values[.contentType],
+                expiration: expiration, consistency: values[.consistency],
                 retrying: version)
         }
         let report = JSONWriter.line { json in
@@ -68,7 +68,7 @@ extension Command {
             json.member("acks", receipt.acks)
             json.member("owners", receipt.owners)
         }
-        invocation.console.output.write(values.toggle("json") ? report : "stored\n")
+        invocation.console.output.write(values[.json] ? report : "stored\n")
         return .success
     }
 
@@ -76,7 +76,7 @@ extension Command {
         "ttl", arguments: "KEY", arity: 1...1,
         summary: "Print the time to live of a key in seconds, or `never`."
     ) { invocation in
-        let level = invocation.values.consistency("consistency")
+        let level = invocation.values[.consistency]
         let time = try await invocation.cluster.use { client in
             try await client.timeToLive(of: invocation.key, level) { StoredValue($0).expiry }
         }
@@ -93,7 +93,7 @@ extension Command {
         "expire", arguments: "KEY DURATION|never", arity: 2...2,
         summary: "Set or remove the expiry of a key."
     ) { invocation in
-        let level = invocation.values.consistency("consistency")
+        let level = invocation.values[.consistency]
         let argument = invocation.arguments[1]
         let time = argument.text.flatMap(DurationFormat.parse)
         guard time != nil || argument == "never" else {
@@ -115,11 +115,11 @@ extension Command {
 }
 
 extension ResolvedSettings {
-    func version(_ flag: String) throws(CommandError) -> Version? {
-        guard let text = optionalText(flag) else { return nil }
+    func version(_ flag: Flag<String?>) throws(CommandError) -> Version? {
+        guard let text = self[flag] else { return nil }
         guard let version = Version(text) else {
             throw CommandError(
-                "--\(flag): invalid version `\(text)`; use a version exactly as grepvine"
+                "--\(flag.flag): invalid version `\(text)`; use a version exactly as grepvine"
                     + " printed it")
         }
         return version
@@ -135,15 +135,6 @@ extension Invocation {
 }
 
 extension ContentType {
-    /// Parses a name that `set --type` accepts; any other name means bytes.
-    init(name: String) {
-        switch name {
-        case "json": self = .json
-        case "text": self = .text
-        default: self = .bytes
-        }
-    }
-
     var name: String {
         switch self {
         case .json: "json"

@@ -4,10 +4,10 @@ package import GrepvineDistCore
 extension GrepQuery {
     /// Limits the query to the keys that `--db`, `--prefix` and `--glob` select.
     package mutating func selectKeys(_ values: ResolvedSettings) throws(CommandError) {
-        database = values.optionalInteger("db")
-        let prefix: [UInt8] = values.rawValue("prefix")?.bytes ?? []
+        database = values[.database]
+        let prefix: [UInt8] = values[.keyPrefix]?.bytes ?? []
         keyPrefix = try Key.checkedPrefix(DatabaseKeyPrefix.prefix(database ?? 0) + prefix)
-        filter.globs = values.texts("glob")
+        filter.globs = values[.glob]
         guard filter.globs.count <= DocumentFilter.maxGlobs else {
             throw CommandError("--glob is given \(filter.globs.count) times, the limit is 64")
         }
@@ -56,13 +56,14 @@ extension Command {
                 + " that no key matched, 3 that some partitions could not be searched."
         ]
     ) { invocation in
-        if invocation.values.toggle("long") || invocation.values.toggle("json") {
+        if invocation.values[.long] || invocation.values[.json] {
             return try await invocation.listKeyDetails()
         }
-        var pages = try KeyPager(invocation.values, consistency: invocation.values.grepConsistency)
+        var pages = try KeyPager(
+            invocation.values, consistency: invocation.values[.keysConsistency])
         let output = invocation.console.output
-        let counts = invocation.values.toggle("count")
-        let end: UInt8 = invocation.values.toggle("null") ? 0 : .lineFeed
+        let counts = invocation.values[.countKeys]
+        let end: UInt8 = invocation.values[.nullKeys] ? 0 : .lineFeed
         var count = 0
         let outcome = try await invocation.cluster.use { client in
             while !pages.isFinished, !output.isClosed {

@@ -21,7 +21,7 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let commandLine = invocation.arguments.dropFirst().map(\.bytes)
-        let (name, ttl, wait) = (invocation.key, values.duration("lease"), values.duration("wait"))
+        let (name, ttl, wait) = (invocation.key, values[.lease], values[.lockWait])
         return try await invocation.cluster.use { client in
             do {
                 return try await cancellingOnSignal {

@@ -15,9 +15,9 @@ extension Command {
     ) { invocation in
         let console = invocation.console
         let members = try await invocation.cluster.use { try await $0.members() }
-        let color = console.usesColor(invocation.values.text("color"))
+        let color = console.usesColor(invocation.values[.color])
         console.output.write(
-            invocation.values.toggle("json")
+            invocation.values[.json]
                 ? MemberFormatter.json(members) + "\n"
                 : MemberFormatter.table(members, invocation.layout, color: color))
         return .success
@@ -31,7 +31,7 @@ extension Command {
             try await $0.explain(invocation.key)
         }
         invocation.console.output.write(
-            invocation.values.toggle("json")
+            invocation.values[.json]
                 ? placement.json : KeyPlacementFormatter.text(placement, invocation.layout))
         return .success
     }

@@ -16,7 +16,7 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let request = RepairRequest(
-            partition: values.optionalInteger("partition").map {
+            partition: values[.partition].map {
                 Partition(number: UInt16($0))
             },
             startsRepair: true)
@@ -24,10 +24,10 @@ extension Command {
             var watch = RepairMonitor(client, request, invocation.console)
             let memberList = try await MemberList.fetch(client)
             try await watch.start(on: memberList)
-            if values.toggle("watch") { try await watch.wait(for: memberList) }
-            watch.print(json: values.toggle("json"))
+            if values[.watchRepair] { try await watch.wait(for: memberList) }
+            watch.print(json: values[.json])
             if watch.isMissingReplies { return .partial }
-            if values.toggle("watch") { return watch.reachedAllReplicas ? .success : .negative }
+            if values[.watchRepair] { return watch.reachedAllReplicas ? .success : .negative }
             return memberList.members.allSatisfy { $0.liveness == .alive } ? .success : .partial
         }
     }

@@ -52,7 +52,7 @@ extension Command {
         details: ["With --json, the list includes the schemas."]
     ) { invocation in
         let list = try await invocation.cluster.use { try await $0.prefixRules() }
-        invocation.console.output.write(invocation.values.toggle("json") ? list.json : list.text)
+        invocation.console.output.write(invocation.values[.json] ? list.json : list.text)
         return .success
     }
 
@@ -66,7 +66,7 @@ extension Command {
         guard let rule = EffectiveRule(of: key, in: list) else {
             throw CommandError("no rule applies to \(Key(key))", .negative)
         }
-        invocation.console.output.write(invocation.values.toggle("json") ? rule.json : rule.text)
+        invocation.console.output.write(invocation.values[.json] ? rule.json : rule.text)
         return .success
     }
 }
@@ -80,15 +80,15 @@ extension Client {
 extension Invocation {
     /// Returns the rule that the flags describe.
     fileprivate func prefixRule() throws(CommandError) -> PrefixRule {
-        var rule = PrefixRule(validation: values.toggle("any-value") ? .anyValue : nil)
-        if let text = values.optionalText("ttl") {
+        var rule = PrefixRule(validation: values[.anyValue] ? .anyValue : nil)
+        if let text = values[.ruleTTL] {
             rule.lifetime = PrefixRule.Lifetime(text)
             guard rule.lifetime != nil else {
                 throw CommandError(
                     "--ttl: invalid value `\(text)`; expected never, or a duration such as 7d")
             }
         }
-        if let path = values.rawValue("schema") {
+        if let path = values[.schema] {
             guard rule.validation == nil else {
                 throw CommandError("--schema and --any-value cannot be used together")
             }
@@ -110,7 +110,7 @@ extension Invocation {
     {
         let topology = try await client.change(topology: .rule(prefix: prefix, rule))
         var rollout = SettingRollout(name: "the rule for \(Key(prefix))", topology: topology)
-        await rollout.wait(client, timeout: values.duration("timeout"))
+        await rollout.wait(client, timeout: values[.timeout])
         return rollout
     }
 
@@ -120,7 +120,7 @@ extension Invocation {
             json.member("prefix", orBase64: "prefixBase64", arguments[0].bytes)
             rollout.writeProgress(to: &json)
         }
-        console.output.write(values.toggle("json") ? json : rollout.text(value: outcome))
+        console.output.write(values[.json] ? json : rollout.text(value: outcome))
         return rollout.pending.isEmpty ? .success : .partial
     }
 }

@@ -16,7 +16,7 @@ extension Command {
         let query = StatisticsQuery(prefix: prefix)
         let statistics = try await invocation.cluster.use { try await $0.statistics(query) }
         invocation.console.output.write(
-            invocation.values.toggle("json") ? statistics.json : statistics.table)
+            invocation.values[.json] ? statistics.json : statistics.table)
         guard let warning = statistics.warning else { return .success }
         invocation.console.printMessage("grepvine: \(warning)")
         return .partial

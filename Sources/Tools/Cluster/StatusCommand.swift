@@ -21,7 +21,7 @@ extension Command {
             }
         }
         invocation.console.output.write(
-            invocation.values.toggle("json") ? health.json : health.text(invocation.layout))
+            invocation.values[.json] ? health.json : health.text(invocation.layout))
         return health.isHealthy ? .success : .negative
     }
 }

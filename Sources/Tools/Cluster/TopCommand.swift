@@ -17,9 +17,9 @@ extension Command {
 
 extension Invocation {
     fileprivate func showTop(_ client: Client) async throws -> ExitCode {
-        let prefix = try Key.checkedPrefix(values.rawValue("prefix")?.bytes ?? [])
-        var query = StatisticsQuery(prefix: prefix, limit: values.integer("limit"))
-        let isLive = console.output.isTerminal && !values.toggle("once") && !values.toggle("json")
+        let prefix = try Key.checkedPrefix(values[.keyPrefix]?.bytes ?? [])
+        var query = StatisticsQuery(prefix: prefix, limit: values[.topLimit])
+        let isLive = console.output.isTerminal && !values[.topOnce] && !values[.json]
         var (walk, nextWalk) = (PrefixStatistics(), ContinuousClock.now)
         while true {
             let start = ContinuousClock.now
@@ -32,7 +32,7 @@ extension Invocation {
             let top = GrepvineTop(latest, prefix: prefix)
             let text = top.rateTable + GrepvineTop(walk, prefix: prefix).sizeTables
             if isLive { console.output.write("\u{1b}[H\u{1b}[2J") }
-            console.output.write(values.toggle("json") ? top.json : text)
+            console.output.write(values[.json] ? top.json : text)
             let (isWritten, warning) = (console.output.flush(), walk.warning ?? latest.warning)
             if let warning { console.printMessage("grepvine: \(warning)") }
             guard isLive, isWritten else { return warning == nil ? .success : .partial }

@@ -58,11 +58,11 @@ package struct Console: Sendable {
 
     /// Returns whether to colour the output. `--color` takes precedence, then NO_COLOR,
     /// CLICOLOR_FORCE and TERM.
-    func usesColor(_ choice: String, evenOffTerminal: Bool = false) -> Bool {
+    func usesColor(_ choice: ColorChoice, evenOffTerminal: Bool = false) -> Bool {
         switch choice {
-        case "always": return true
-        case "never": return false
-        default: break
+        case .always: return true
+        case .never: return false
+        case .auto: break
         }
         if let value = variables["NO_COLOR"], !value.isEmpty { return false }
         if let value = variables["CLICOLOR_FORCE"], !value.isEmpty, value != "0" { return true }
@@ -72,3 +72,6 @@ package struct Console: Sendable {
         return term != "dumb"
     }
 }
+
+/// The value of `--color`.
+enum ColorChoice: String, CaseIterable, SettingValue { case auto, always, never }

@@ -103,5 +103,5 @@ package struct TextLayout {
 
 extension Invocation {
     /// The layout that `--wide` selects.
-    var layout: TextLayout { values["wide"] != nil && values.toggle("wide") ? .wide : .standard }
+    var layout: TextLayout { values.isGiven(.wide) ? .wide : .standard }
 }

@@ -34,7 +34,7 @@ extension Command {
         if let change = try GrepChange(invocation, request.query) {
             return try await invocation.cluster.use(change.run)
         }
-        if invocation.values.toggle("explain") {
+        if invocation.values[.explain] {
             return try await invocation.cluster.use { client in
                 try await GrepExplanation(request, invocation.console).run(client)
             }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineSearch
 import GrepvineTransport
 
@@ -12,9 +13,9 @@ struct GrepCommandOptions {
     let timeout: Duration?
 
     /// The flags that apply only to a search that returns hits.
-    private static let hitFlags = [
-        "sort", "sortr", "timestamps", "context", "before-context", "after-context", "null",
-        "stats", "explain", "cursor", "max-reply-bytes",
+    private static let hitFlags: [Setting] = [
+        .grep(.sort), .grep(.sortReverse), .grep(.timestamps), .grep(.context), .grep(.before),
+        .grep(.after), .null, .stats, .explain, .grep(.cursor), .grep(.maxReplyBytes),
     ]
 
     /// Parses the flags and arguments of `grep`. The first of `arguments` is the pattern, unless
@@ -23,63 +24,50 @@ struct GrepCommandOptions {
         _ values: ResolvedSettings, arguments: [RawArgument], console: Console
     ) throws(CommandError) {
         var arguments = arguments[...]
-        let target = try Self.target(values)
+        try values.refuse([.grep(.raw), .grep(.keyNames), .grep(.unreadable)], with: .searchZip)
+        try values.refuse([.grep(.sort)], with: .grep(.sortReverse))
+        query = try GrepRequestBuilder(values).query
         var patterns = [""]
-        if target != .unreadableValues {
-            patterns = try Self.patterns(values, &arguments, console)
-        } else if !arguments.isEmpty || values.isGiven("regexp") || values.isGiven("file") {
+        if query.target != .unreadableValues {
+            patterns = try Self.patterns(for: query, values, &arguments, console)
+        } else if !arguments.isEmpty || values.isGiven(.regexp) || values.isGiven(.patternFile) {
             throw CommandError("--unreadable takes no pattern")
         }
         timeout = values.givenTimeout
-        isQuiet = values.toggle("quiet") && !values.toggle("stats")
+        isQuiet = values[.quiet] && !values[.stats]
         if let extra = arguments.first {
             throw CommandError(
                 "unexpected argument `\(extra)`; use --prefix or --glob to select keys")
         }
-        query = Self.query(of: patterns, values)
-        query.target = target
-        try Self.addFilters(values, to: &query.filter)
-        try query.selectKeys(values)
-        query.consistency = values.grepConsistency
-        query.atLeast = try Self.minVersions(values)
         style = GrepStyle(values, console)
-        try configureOrder(values)
-        if values.toggle("total") || values.isGiven("count-by") {
+        try checkFilters()
+        configurePatterns(patterns, values)
+        // Unlike the other front ends, ripgrep allows -c with -l, and has more such flags.
+        query.output = .lines
+        if query.grouping != nil {
             try configureGrouping(values)
         } else {
             try configureFormat(values)
         }
         query.options.decodesMatches = style.onlyMatching && style.format != .json
-        configureContext(values)
+        if query.output != .lines { (query.contextBefore, query.contextAfter) = (0, 0) }
+        style.hasContext = query.contextBefore > 0 || query.contextAfter > 0
         configureBinaryMode(values)
         if let problem = query.targetProblem { throw CommandError(problem) }
     }
 
-    private static func target(_ values: ResolvedSettings) throws(CommandError) -> GrepQuery.Target
-    {
-        let conflicts = [
-            ["raw", "keys", "unreadable", "search-zip"]
-        ]
-        for given in conflicts.map({ $0.filter(values.toggle) }) where given.count > 1 {
-            throw CommandError("--\(given[0]) cannot be used with --\(given[1])")
-        }
-        if values.toggle("keys") { return .keys }
-        if values.toggle("unreadable") { return .unreadableValues }
-        if values.toggle("search-zip") { return .values }
-        return values.toggle("raw") ? .rawValues : .values
-    }
-
     private static func patterns(
-        _ values: ResolvedSettings, _ arguments: inout ArraySlice<RawArgument>, _ console: Console
+        for query: GrepQuery, _ values: ResolvedSettings,
+        _ arguments: inout ArraySlice<RawArgument>, _ console: Console
     ) throws(CommandError) -> [String] {
-        var patterns = values.texts("regexp")
-        let changesKeys = values.toggle("delete") || values.optionalDuration("expire") != nil
-        for path in values.rawValues("file") {
+        var patterns = values[.regexp]
+        let changesKeys = values[.delete] || values[.expire] != nil
+        for path in values[.patternFile] {
             // Any line can have a byte order mark, because files may have been concatenated.
             let lines = try console.readFile(path == "-" ? "/dev/stdin" : path).split(
                 separator: .lineFeed, omittingEmptySubsequences: false
             ).map { $0.starts(with: "\u{feff}".utf8) ? $0.dropFirst(3) : $0 }
-            if changesKeys, values.toggle("invert-match"), lines.allSatisfy({ $0.isEmpty }) {
+            if changesKeys, query.options.inverted, lines.allSatisfy({ $0.isEmpty }) {
                 throw CommandError(
                     "\(path) is empty, so with -v it protects no document; nothing was changed")
             }
@@ -96,11 +84,11 @@ struct GrepCommandOptions {
                 patterns.append(text)
             }
         }
-        if patterns.isEmpty, values.texts("file").isEmpty {
+        if patterns.isEmpty, values[.patternFile].isEmpty {
             guard let first = arguments.popFirst() else {
                 // These flags would keep the empty pattern from selecting every line.
-                if !values.toggle("invert-match"), !values.toggle("line-regexp"),
-                    ["json-path", "and", "not", "total", "count-by"].contains(where: values.isGiven)
+                if !query.options.inverted, !values[.lineRegexp],
+                    query.filter.examinesContent || query.grouping != nil
                 {
                     return [""]
                 }
@@ -114,7 +102,7 @@ struct GrepCommandOptions {
             patterns = [text]
         }
         // Once joined, `[a` and `b]` would form one class that matches almost everything.
-        if changesKeys, patterns.count > 1, !values.toggle("fixed-strings"),
+        if changesKeys, patterns.count > 1, !query.options.isLiteral,
             let malformed = patterns.first(where: { !GrepQuery($0).isWellFormed })
         {
             throw CommandError("the pattern `\(malformed)` is malformed; nothing was changed")
@@ -122,23 +110,23 @@ struct GrepCommandOptions {
         return patterns
     }
 
-    private static func query(of patterns: [String], _ values: ResolvedSettings) -> GrepQuery {
-        let isLiteral = values.toggle("fixed-strings")
-        let matchesEntireLines =
-            values.lastEnabled(of: ["line-regexp", "word-regexp"]) == "line-regexp"
-        let caseFlag = values.lastEnabled(of: ["ignore-case", "case-sensitive", "smart-case"])
+    /// Joins the patterns into one, and applies `-x` and `-S`, which a query does not have.
+    private mutating func configurePatterns(_ patterns: [String], _ values: ResolvedSettings) {
+        let isLiteral = query.options.isLiteral
+        let matchesEntireLines = values.lastEnabled(of: [.lineRegexp, .grep(.word)]) == .lineRegexp
+        let caseFlag = values.lastEnabled(of: [.grep(.ignoreCase), .caseSensitive, .smartCase])
         func ignoresCase(_ pattern: String) -> Bool {
-            caseFlag == "ignore-case"
-                || caseFlag == "smart-case" && !SmartCase.hasUppercase(pattern, isLiteral)
+            caseFlag == .grep(.ignoreCase)
+                || caseFlag == .smartCase && !SmartCase.hasUppercase(pattern, isLiteral)
         }
-        let (required, excluded) = (values.texts("and"), values.texts("not"))
+        let (required, excluded) = (query.filter.required, query.filter.excluded)
         let foldsCase = ignoresCase("") && patterns.allSatisfy(ignoresCase)
         // All patterns share the query's options, but smart case decides for each filter alone.
         let staysLiteral =
             isLiteral && patterns.count == 1 && !matchesEntireLines
             && (required + excluded).allSatisfy { ignoresCase($0) == foldsCase }
         func expression(_ texts: [String]) -> String {
-            let branches = isLiteral && !staysLiteral ? texts.map(escaped) : texts
+            let branches = isLiteral && !staysLiteral ? texts.map(Self.escaped) : texts
             if branches.count == 1, !matchesEntireLines { return branches[0] }
             // An empty pattern list becomes an empty character class, which matches no line.
             if branches.isEmpty { return "[^\\x00-\\x{10FFFF}]" }
@@ -149,94 +137,32 @@ struct GrepCommandOptions {
             let flags: String = ignoresCase(text) == foldsCase ? "" : foldsCase ? "(?-i)" : "(?i)"
             return flags + expression([text])
         }
-        var query = GrepQuery(expression(patterns))
+        query.pattern = expression(patterns)
         query.filter.required = required.map(filter)
         query.filter.excluded = excluded.map(filter)
         (query.options.isLiteral, query.options.ignoresCase) = (staysLiteral, foldsCase)
-        query.options.wholeWords = values.toggle("word-regexp") && !matchesEntireLines
-        query.options.inverted = values.toggle("invert-match")
-        query.options.endsLinesWithCRLF = values.toggle("crlf")
-        query.limit = values.optionalInteger("limit")
-        query.cursor = values.optionalText("cursor")
-        query.maxBytes = values.optionalByteCount("max-bytes")
-        query.maxReplyBytes = values.optionalByteCount("max-reply-bytes")
-        query.limitPerDocument = values.optionalInteger("max-count")
-        return query
+        if matchesEntireLines { query.options.wholeWords = false }
+        query.options.endsLinesWithCRLF = values[.crlf]
     }
 
-    private static func addFilters(
-        _ values: ResolvedSettings, to filter: inout DocumentFilter
-    ) throws(CommandError) {
-        for flag in ["and", "not"] where values.texts(flag).contains("") {
-            throw CommandError("--\(flag): the pattern is empty")
-        }
-        filter.contentType = values.optionalText("content-type").map(ContentType.init(name:))
-        (filter.newerThan, filter.notBefore) = try timeBound("newer-than", values)
-        (filter.olderThan, filter.before) = try timeBound("older-than", values)
-        for path in values.texts("json-path") {
-            do throws(PatternError) {
-                filter.jsonPath = try JSONFilter.joined(filter.jsonPath, path)
-            } catch {
-                throw CommandError("--json-path: \(error)")
-            }
-        }
-    }
-
-    private static func timeBound(
-        _ flag: String, _ values: ResolvedSettings
-    ) throws(CommandError) -> (Duration?, WallTime?) {
-        guard let text = values.optionalText(flag) else { return (nil, nil) }
-        if let age = DurationFormat.parse(text), age >= .milliseconds(1) { return (age, nil) }
-        if let time = WallTime(rfc3339: text) ?? WallTime(local: text, now: SystemClock.wall()) {
-            return (nil, time)
-        }
-        throw CommandError(
-            "--\(flag): invalid value `\(text)`; expected a duration such as 15m, or a time such"
-                + " as 09:00, 2026-12-29, '2026-12-29 09:00' or 2026-12-29T09:00:00Z")
-    }
-
-    private static func minVersions(_ values: ResolvedSettings) throws(CommandError) -> [GrepQuery
-        .KeyVersion]
-    {
-        var minVersions: [GrepQuery.KeyVersion] = []
-        for text in values.rawValues("at-least") {
-            guard let keyVersion = GrepQuery.KeyVersion(text.bytes) else {
-                throw CommandError(
-                    "--at-least: invalid value `\(text)`; expected KEY=VERSION, with the"
-                        + " version exactly as grepvine printed it")
-            }
-            minVersions.append(keyVersion)
-        }
-        return minVersions
-    }
-
-    private mutating func configureOrder(_ values: ResolvedSettings) throws(CommandError) {
-        try values.refuse(["sort"], with: "sortr")
-        if values.isGiven("sortr") { query.order = .newestFirst }
-        guard values.optionalText("sort") == "modified" else { return }
-        query.order = .oldestFirst
+    private func checkFilters() throws(CommandError) {
+        if query.filter.required.contains("") { throw CommandError("--and: the pattern is empty") }
+        if query.filter.excluded.contains("") { throw CommandError("--not: the pattern is empty") }
+        guard let path = query.filter.jsonPath else { return }
+        do { _ = try JSONFilter(path) } catch { throw CommandError("--json-path: \(error)") }
     }
 
     /// Selects the groups of a count, and whether it counts lines, matches or documents.
     private mutating func configureGrouping(_ values: ResolvedSettings) throws(CommandError) {
-        try values.refuse(Self.hitFlags + ["count-by", "limit"], with: "total")
-        try values.refuse(Self.hitFlags, with: "count-by")
-        query.grouping = .total
-        if let text = values.optionalText("count-by") {
-            guard let grouping = GrepGrouping(text) else {
-                throw CommandError(
-                    "--count-by: invalid value `\(text)`; expected a JSON path such as"
-                        + " '$.status', match, prefix, or a duration such as 5m")
-            }
-            query.grouping = grouping
-        }
-        if values.toggle("json") { style.format = .json }
-        if values.toggle("files-without-match") {
+        try values.refuse(Self.hitFlags + [.grep(.countBy), .grep(.limit)], with: .grep(.total))
+        try values.refuse(Self.hitFlags, with: .grep(.countBy))
+        if values[.json] { style.format = .json }
+        if values[.filesWithoutMatch] {
             query.output = .keysWithoutMatch
-        } else if values.toggle("files-with-matches") {
+        } else if values.isGiven(.grep(.files)) {
             guard query.grouping != .match else { throw CommandError("a count by match has no -l") }
             query.output = .keys
-        } else if values.toggle("count-matches") || style.onlyMatching, !query.options.inverted {
+        } else if values[.countMatches] || style.onlyMatching, !query.options.inverted {
             query.output = .matchCounts
         } else if query.target == .keys || query.target == .unreadableValues
             || (query.pattern.isEmpty && query.filter.jsonPath != nil)
@@ -247,10 +173,10 @@ struct GrepCommandOptions {
 
     /// Selects the output format. Counting takes precedence over listing keys, as in ripgrep.
     private mutating func configureFormat(_ values: ResolvedSettings) throws(CommandError) {
-        let counts = values.toggle("count") || values.toggle("count-matches")
-        let keys = values.toggle("files-with-matches") || values.toggle("files-without-match")
+        let counts = values.isGiven(.grep(.count)) || values[.countMatches]
+        let keys = values.isGiven(.grep(.files)) || values[.filesWithoutMatch]
         let listsUnreadable = query.target == .unreadableValues
-        if values.toggle("json") {
+        if values[.json] {
             if counts || keys {
                 throw CommandError(
                     "--json cannot be used with --count, --count-matches,"
@@ -259,14 +185,14 @@ struct GrepCommandOptions {
             style.format = .json
             if listsUnreadable { query.output = .keys }
         } else if counts {
-            let countsMatches = values.toggle("count-matches") || style.onlyMatching
+            let countsMatches = values[.countMatches] || style.onlyMatching
             style.format = countsMatches && !query.options.inverted ? .matchCounts : .counts
             query.output = style.format == .counts ? .lineCounts : .matchCounts
         } else if keys || isQuiet || listsUnreadable
             || (query.target == .keys && !style.onlyMatching)
         {
             style.format = .keys
-            query.output = values.toggle("files-without-match") ? .keysWithoutMatch : .keys
+            query.output = values[.filesWithoutMatch] ? .keysWithoutMatch : .keys
         }
         if style.omitsHits, query.output != .keysWithoutMatch, !listsUnreadable {
             query.output = query.options.inverted ? .lineCounts : .matchCounts
@@ -274,20 +200,12 @@ struct GrepCommandOptions {
         if isQuiet, query.limit == nil { query.limit = 1 }
     }
 
-    private mutating func configureContext(_ values: ResolvedSettings) {
-        guard query.output == .lines else { return }
-        let both = values.optionalInteger("context") ?? 0
-        query.contextBefore = values.optionalInteger("before-context") ?? both
-        query.contextAfter = values.optionalInteger("after-context") ?? both
-        style.hasContext = query.contextBefore > 0 || query.contextAfter > 0
-    }
-
     /// Selects how binary documents are handled. A cache holds many binary values, so they are
     /// searched by default.
     private mutating func configureBinaryMode(_ values: ResolvedSettings) {
-        if values.toggle("text") {
+        if values[.binaryAsText] {
             query.binary = .text
-        } else if values.toggle("binary") {
+        } else if values[.binary] {
             query.binary = .report
         } else {
             style.escapesBinaryLines = true

@@ -4,11 +4,12 @@ import GrepvineReports
 /// The options and output of `grep --follow`.
 struct GrepFollow: FeedPrinter {
     /// The flags that apply only to a search that ends.
-    private static let refusedFlags = [
-        "delete", "expire", "dry-run", "yes", "no-wait", "explain", "stats", "max-bytes",
-        "max-reply-bytes", "at-least", "sortr", "total", "count-by", "older-than",
+    private static let refusedFlags: [Setting] = [
+        .delete, .expire, .dryRun, .confirmChange, .detach, .explain, .stats, .grep(.maxBytes),
+        .grep(.maxReplyBytes), .grep(.atLeast), .grep(.sortReverse), .grep(.total), .grep(.countBy),
+        .grep(.olderThan),
     ]
-    private static let followFlags = ["skip-existing", "cursor-file", "once", "retry-for"]
+    private static let followFlags: [Setting] = [.skipExisting, .cursorFile, .once, .feedRetry]
 
     private var printer: GrepPrinter
 
@@ -19,20 +20,20 @@ struct GrepFollow: FeedPrinter {
         -> FeedRun<GrepFollow>?
     {
         let values = invocation.values
-        guard values.toggle("follow") else {
-            guard let flag = followFlags.first(where: values.isGiven) else { return nil }
+        guard values[.follow] else {
+            guard let flag = followFlags.first(where: values.isGiven)?.flag else { return nil }
             throw CommandError("--\(flag) requires --follow")
         }
-        try values.refuse(refusedFlags, with: "follow")
-        if let order = values.optionalText("sort"), order != "none" {
+        try values.refuse(refusedFlags, with: .follow)
+        if let order = values.input(of: .grep(.sort)).text, order != "none" {
             throw CommandError("--sort \(order) cannot be used with --follow")
         }
-        guard values["consistency"] == nil || request.query.consistency == .quorum else {
+        guard !values.isSet(.grep(.consistency)) || request.query.consistency == .quorum else {
             throw CommandError("--follow always searches the existing documents at QUORUM")
         }
-        var options = try FeedOptions(
-            values, start: values.toggle("skip-existing") ? .now : .existing)
-        if request.isQuiet { options.limit = 1 }
+        let options = try FeedOptions(
+            values, start: values[.skipExisting] ? .now : .existing, cursor: request.query.cursor,
+            limit: request.isQuiet ? 1 : request.query.limit, duration: request.timeout)
         var (query, grep) = (ChangeQuery(), request.query)
         (grep.limit, grep.cursor) = (nil, nil)
         query.grep = grep

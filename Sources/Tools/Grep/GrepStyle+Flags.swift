@@ -1,42 +1,44 @@
+import GrepvineReports
+
 extension GrepStyle {
     /// Builds the style from the command's flags. `GrepCommandOptions` sets the output format
     /// afterwards.
     init(_ values: ResolvedSettings, _ console: Console) {
         self.init()
         let isTerminal = console.output.isTerminal
-        let isPretty = values.toggle("pretty")
-        perMatch = values.toggle("vimgrep")
-        columns = values.optionalToggle("column") ?? perMatch
-        heading = !perMatch && (values.optionalToggle("heading") ?? (isTerminal || isPretty))
+        let isPretty = values[.pretty]
+        perMatch = values[.vimgrep]
+        columns = values[.column] ?? perMatch
+        heading = !perMatch && (values[.heading] ?? (isTerminal || isPretty))
         lineNumbers =
-            values.optionalToggle("line-number") ?? (isTerminal || isPretty || columns || perMatch)
-        color = console.usesColor(values.text("color"), evenOffTerminal: isPretty)
-        onlyMatching = values.toggle("only-matching")
-        offsets = values.toggle("byte-offset")
-        timestamps = values.toggle("timestamps")
-        trims = values.toggle("trim")
-        statistics = values.toggle("stats")
-        omitsHits = values.toggle("stats") && values.toggle("quiet")
-        showsKeys = !values.toggle("no-filename") && values.optionalToggle("with-filename") != false
-        endsKeysWithNUL = values.toggle("null")
+            values[.lineNumber] ?? (isTerminal || isPretty || columns || perMatch)
+        color = console.usesColor(values[.color], evenOffTerminal: isPretty)
+        onlyMatching = values[.onlyMatching]
+        offsets = values[.byteOffset]
+        timestamps = values.isGiven(.grep(.timestamps))
+        trims = values[.trim]
+        statistics = values[.stats]
+        omitsHits = values[.stats] && values[.quiet]
+        showsKeys = !values[.noFilename] && values[.withFilename] != false
+        endsKeysWithNUL = values[.null]
         showsEncodings = (isTerminal || isPretty) && !endsKeysWithNUL
-        endsLinesWithCRLF = values.toggle("crlf")
-        maxColumns = values.optionalInteger("max-columns")
-        previewsLongLines = values.toggle("max-columns-preview")
+        endsLinesWithCRLF = values[.crlf]
+        maxColumns = values[.maxColumns]
+        previewsLongLines = values[.maxColumnsPreview]
         setSeparators(values)
     }
 
     private mutating func setSeparators(_ values: ResolvedSettings) {
-        if let separator = values.rawValue("field-match-separator") {
+        if let separator = values[.fieldMatchSeparator] {
             matchSeparator = Self.unescaped(separator.bytes)
         }
-        if let separator = values.rawValue("field-context-separator") {
+        if let separator = values[.fieldContextSeparator] {
             contextFieldSeparator = Self.unescaped(separator.bytes)
         }
-        if let separator = values.rawValue("context-separator") {
+        if let separator = values[.contextSeparator] {
             groupSeparator = Self.unescaped(separator.bytes)
         }
-        if values.toggle("no-context-separator") { groupSeparator = nil }
+        if values[.noContextSeparator] { groupSeparator = nil }
     }
 
     /// Expands `\t`, `\n`, `\r`, `\0`, `\\` and `\xHH` as ripgrep does, and leaves other sequences

@@ -116,7 +116,7 @@ extension Invocation {
     func print(_ report: JobReport, as text: (Job) -> String) {
         for job in report.jobs {
             console.output.write(
-                values.toggle("json")
+                values[.json]
                     ? JSONWriter.line { job.writeMembers(to: &$0, at: report.time) } : text(job))
         }
     }

@@ -62,13 +62,13 @@ extension Command {
     ) { invocation in
         try await invocation.cluster.use { client in
             try await JobWatcher(id: invocation.jobID, invocation: invocation)
-                .wait(client, timeout: invocation.values.optionalDuration("timeout"))
+                .wait(client, timeout: invocation.values[.waitLimit])
         }
     }
 
     @Sendable private static func listJobs(_ invocation: Invocation) async throws -> ExitCode {
         let report = try await invocation.cluster.use { try await $0.jobs(.list) }
-        if invocation.values.toggle("json") {
+        if invocation.values[.json] {
             invocation.print(report, as: \.summary)
         } else if report.jobs.isEmpty {
             invocation.console.printMessage("no jobs")

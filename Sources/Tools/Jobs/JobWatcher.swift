@@ -36,7 +36,7 @@ struct JobWatcher {
                 "\(error.code.rawValue): \(error.cause); the job may have started, see"
                     + " `grepvine jobs show \(id)`")
         }
-        guard !invocation.values.toggle("no-wait") else {
+        guard !invocation.values[.detach] else {
             invocation.print(report) { $0.id + "\n" }
             return .success
         }

@@ -26,24 +26,21 @@ package enum SettingOrigin: Hashable, Sendable {
 /// environment, then configuration file, then default.
 package struct ResolvedSettings: Sendable {
     /// The value of one setting and its source.
-    package struct Value: Hashable, Sendable {
+    private struct Value: Hashable, Sendable {
         /// The setting's raw values: exactly one, unless the setting is a list.
         var parts: [RawArgument]
-        package var origin: SettingOrigin
+        var origin: SettingOrigin
     }
 
     /// The settings that the command accepts, in table order.
     package let settings: [Setting]
-    private var values: [String: Value] = [:]
+    private var values: [Setting: Value] = [:]
     /// The flags given on the command line, in order.
-    private var flagOrder: [String] = []
+    private var flagOrder: [Setting] = []
     /// Warnings to print, such as for a flag that was given twice.
     package private(set) var warnings: [String] = []
 
     package init(_ settings: [Setting]) { self.settings = settings }
-
-    /// Returns the value of the setting with this flag name; nil if it is unset and has no default.
-    package subscript(flag: String) -> Value? { values[flag] }
 
     /// Validates and sets a value, replacing any from an earlier source. A repeated flag
     /// accumulates, overrides or is rejected, according to the setting's repeat policy.
@@ -60,11 +57,11 @@ package struct ResolvedSettings: Sendable {
                 "\(origin.source(of: setting)): invalid value `\(shown)`; expected \(expected)")
         }
         if case .flag(let flag) = origin {
-            flagOrder.append(setting.flag)
-            if case .flag = values[setting.flag]?.origin {
+            flagOrder.append(setting)
+            if case .flag = values[setting]?.origin {
                 switch setting.repeatPolicy {
                 case .accumulate:
-                    values[setting.flag]?.parts += parts
+                    values[setting]?.parts += parts
                     return
                 case .lastWins: break
                 case .lastWinsWithWarning:
@@ -74,7 +71,7 @@ package struct ResolvedSettings: Sendable {
                 }
             }
         }
-        values[setting.flag] = Value(parts: parts, origin: origin)
+        values[setting] = Value(parts: parts, origin: origin)
     }
 
     /// Applies defaults to unset settings: constant defaults first, then those derived from other
@@ -82,10 +79,10 @@ package struct ResolvedSettings: Sendable {
     package mutating func fillDefaults(hostName: String) {
         let isDerived = Dictionary(grouping: settings) { $0.defaultValue.isDerived }
         for setting in (isDerived[false] ?? []) + (isDerived[true] ?? [])
-        where values[setting.flag] == nil {
+        where values[setting] == nil {
             guard let text = text(of: setting.defaultValue, hostName: hostName) else { continue }
             let parts = setting.kind.parts(of: RawArgument(text))
-            values[setting.flag] = Value(parts: parts, origin: .defaultValue)
+            values[setting] = Value(parts: parts, origin: .defaultValue)
         }
     }
 
@@ -94,10 +91,10 @@ package struct ResolvedSettings: Sendable {
         case .none: nil
         case .text(let text): text
         case .hostName: hostName
-        case .hostAndPort: HostName.withPort(optionalText("port") ?? "", of: hostName)
-        case .same(let flag): optionalText(flag)
-        case .byPreset(let local, let lan, let wan):
-            switch optionalText("gossip-preset") {
+        case .hostAndPort(let port): HostName.withPort(input(of: port).text ?? "", of: hostName)
+        case .same(let flag): input(of: flag).text
+        case .byPreset(let preset, let local, let lan, let wan):
+            switch input(of: preset).text {
             case "local": local
             case "wan": wan
             default: lan
@@ -107,101 +104,52 @@ package struct ResolvedSettings: Sendable {
 }
 
 extension ResolvedSettings {
-    package func optionalText(_ flag: String) -> String? {
-        assertKnown(flag)
-        return values[flag].map(\.text)
+    /// The value of a flag, which the command must accept.
+    package subscript<Parsed>(flag: Flag<Parsed>) -> Parsed {
+        precondition(accepts(flag), "the command does not declare --\(flag.flag)")
+        return input(of: flag).value()
     }
 
-    package func text(_ flag: String) -> String { unwrap(flag, optionalText(flag)) }
+    package func accepts(_ setting: Setting) -> Bool { settings.contains(setting) }
 
-    package func texts(_ flag: String) -> [String] { rawValues(flag).map(\.description) }
-
-    /// Returns the setting's values as raw bytes.
-    func rawValues(_ flag: String) -> [RawArgument] {
-        assertKnown(flag)
-        return values[flag]?.parts ?? []
+    /// Returns the arguments of a setting; none if it is unset or the command does not accept it.
+    package func input(of setting: Setting) -> SettingInput {
+        SettingInput(parts: values[setting]?.parts ?? [], kind: setting.kind)
     }
 
-    /// Returns the value of a single-valued setting as raw bytes.
-    package func rawValue(_ flag: String) -> RawArgument? { rawValues(flag).first }
+    /// Returns the source of a setting's value; nil if it is unset and has no default.
+    package func origin(of setting: Setting) -> SettingOrigin? { values[setting]?.origin }
 
-    func optionalToggle(_ flag: String) -> Bool? { optionalText(flag).flatMap(BoolFormat.parse) }
+    package func isSet(_ setting: Setting) -> Bool { values[setting] != nil }
 
-    /// Returns a boolean setting; false if it is unset.
-    package func toggle(_ flag: String) -> Bool { optionalToggle(flag) ?? false }
+    /// Returns whether a flag is on the command line, even as a toggle that is turned off.
+    func isExplicit(_ setting: Setting) -> Bool { flagOrder.contains(setting) }
 
     /// Returns whether a flag is on the command line, unless it is a toggle that is turned off.
-    func isGiven(_ flag: String) -> Bool {
-        assertKnown(flag)
-        guard case .flag = values[flag]?.origin else { return false }
-        return !settings.contains { $0.flag == flag && $0.kind == .toggle } || toggle(flag)
+    func isGiven(_ setting: Setting) -> Bool {
+        isExplicit(setting) && (setting.kind != .toggle || input(of: setting).value())
     }
 
     /// The `--timeout` on the command line; nil if the default applies.
-    var givenTimeout: Duration? { isGiven("timeout") ? duration("timeout") : nil }
+    var givenTimeout: Duration? { isGiven(.timeout) ? self[.timeout] : nil }
 
-    /// Throws if `flag` is given together with one of `others`.
-    func refuse(_ others: [String], with flag: String) throws(CommandError) {
-        guard isGiven(flag), let other = others.first(where: isGiven) else { return }
-        throw CommandError("--\(other) cannot be used with --\(flag)")
+    /// Throws if `setting` is given together with one of `others`.
+    func refuse(_ others: [Setting], with setting: Setting) throws(CommandError) {
+        guard isGiven(setting), let other = others.first(where: isGiven) else { return }
+        throw CommandError("--\(other.flag) cannot be used with --\(setting.flag)")
     }
 
     /// Returns whichever of these mutually exclusive flags was enabled last on the command line.
-    func lastEnabled(of flags: [String]) -> String? {
-        flagOrder.last { flags.contains($0) && toggle($0) }
-    }
-
-    func optionalInteger(_ flag: String) -> Int? {
-        optionalText(flag).map { unwrap(flag, Int($0)) }
-    }
-
-    package func integer(_ flag: String) -> Int { unwrap(flag, optionalInteger(flag)) }
-
-    func integers(_ flag: String) -> [Int] { texts(flag).map { unwrap(flag, Int($0)) } }
-
-    func optionalByteCount(_ flag: String) -> Int? {
-        optionalText(flag).map { unwrap(flag, ByteSizeFormat.parse($0)) }
-    }
-
-    func byteCount(_ flag: String) -> Int { unwrap(flag, ByteSizeFormat.parse(text(flag))) }
-
-    package func duration(_ flag: String) -> Duration { unwrap(flag, optionalDuration(flag)) }
-
-    func optionalDuration(_ flag: String) -> Duration? {
-        optionalText(flag).map { unwrap(flag, DurationFormat.parse($0)) }
-    }
-
-    func probability(_ flag: String) -> Probability {
-        unwrap(flag, PercentFormat.parse(text(flag)))
-    }
-
-    package func address(_ flag: String) -> Address? {
-        addresses(flag).first
-    }
-
-    func addresses(_ flag: String) -> [Address] {
-        texts(flag).map { unwrap(flag, AddressFormat.parse($0, port: defaultPort(flag))) }
-    }
-
-    private func defaultPort(_ flag: String) -> UInt16? {
-        settings.first { $0.flag == flag }?.kind.defaultPort
-    }
-
-    /// The level given to `grep` or `keys`.
-    var grepConsistency: GrepQuery.Consistency {
-        optionalText("consistency").map { unwrap("consistency", .init($0)) } ?? .one
-    }
-
-    package func consistency(_ flag: String) -> Consistency? {
-        optionalText(flag).map { unwrap(flag, Consistency($0)) }
+    func lastEnabled(of flags: [Setting]) -> Setting? {
+        flagOrder.last { flags.contains($0) && isGiven($0) }
     }
 
     /// Every setting that has a configuration key, with its value and source, in table order.
     /// Secrets are redacted, and so are URLs with a user or a query.
     package var listed: [SettingReport] {
         settings.filter { $0.key != nil }.map { setting in
-            let value = values[setting.flag]
-            let text = value?.text ?? ""
+            let value = values[setting]
+            let text = input(of: setting).text ?? ""
             let mayHaveCredentials =
                 text.lowercased().hasPrefix("http") && text.contains(where: "@?".contains)
             let isHidden = setting.isSecret && !text.isEmpty || mayHaveCredentials
@@ -212,23 +160,8 @@ extension ResolvedSettings {
     }
 
     /// Names the source of a setting's value, for an error message.
-    package func source(of flag: String) -> String {
-        let setting = unwrap(flag, settings.first { $0.flag == flag })
-        return (values[flag]?.origin ?? .defaultValue).source(of: setting)
-    }
-
-    /// Traps if the command does not declare `flag`, which is a programming error.
-    private func assertKnown(_ flag: String) {
-        precondition(
-            settings.contains { $0.flag == flag }, "the command does not declare --\(flag)")
-    }
-
-    private func unwrap<Parsed>(_ flag: String, _ value: Parsed?) -> Parsed {
-        guard let value else {
-            preconditionFailure(
-                "--\(flag) passed validation but has no value of the requested type")
-        }
-        return value
+    package func source(of setting: Setting) -> String {
+        (origin(of: setting) ?? .defaultValue).source(of: setting)
     }
 }
 
@@ -243,9 +176,4 @@ extension SettingOrigin {
         case .flag(let flag): flag
         }
     }
-}
-
-extension ResolvedSettings.Value {
-    /// The value as text; list elements are joined with commas.
-    fileprivate var text: String { parts.map(\.description).joined(separator: ",") }
 }

@@ -3,20 +3,22 @@ import GrepvineReports
 
 /// The declaration of one setting or flag. Its flag, environment variable, configuration key, type,
 /// default, help text and `config show` entry all derive from it.
-package struct Setting: Sendable {
+///
+/// `@unchecked Sendable`: all properties are constant, and the only subclass, `Flag`, adds none.
+package class Setting: Hashable, @unchecked Sendable {
     /// The value that a setting takes when no source sets it.
     package enum DefaultValue: Hashable, Sendable {
         /// No default; the help text describes the behaviour when the setting is unset.
         case none
         case text(String)
-        /// The default is the host name combined with the `port` setting, so that nodes on one
+        /// The default is the host name combined with a port, so that nodes on one
         /// machine differ.
-        case hostAndPort
+        case hostAndPort(Setting)
         case hostName
         /// The default is the value of another setting.
-        case same(as: String)
-        /// The default depends on the `gossip.preset` setting.
-        case byPreset(local: String, lan: String, wan: String)
+        case same(as: Setting)
+        /// The default depends on a setting that names a preset.
+        case byPreset(Setting, local: String, lan: String, wan: String)
 
         var isDerived: Bool {
             switch self {
@@ -69,33 +71,28 @@ package struct Setting: Sendable {
     /// The names of the commands that accept this setting.
     package let commands: [String]
     package let help: String
-    /// The `SettingBinding` of a node setting; nil if a command reads the value by name. Its type
+    /// The `SettingBinding` of a node setting; nil if a command reads it as a `Flag`. Its type
     /// is erased, because it names the server's configuration, which this module does not import.
     package let binding: (any Sendable)?
     /// Whether the value is redacted in error messages and `config show`.
     let isSecret: Bool
     private let isRipgrepFlag: Bool
+    /// The declaration through which a variant is read.
+    private let original: Setting?
 
     /// Declares a setting that can come from a flag, the environment, the configuration file or a
     /// default. The names derive from the key: `resp.port` is `--resp-port` and
     /// `GREPVINE_RESP_PORT`.
     package init(
-        key: String, _ kind: SettingKind, default defaultValue: DefaultValue, _ section: Section,
-        for commands: [String], short: Character? = nil, isSecret: Bool = false, _ help: String
-    ) {
-        self.init(key, kind, nil, defaultValue, section, commands, short, isSecret: isSecret, help)
-    }
-
-    package init(
-        _ key: String, _ kind: SettingKind, _ binding: (any Sendable)?,
-        _ defaultValue: DefaultValue,
-        _ section: Section, _ commands: [String], _ short: Character?, isSecret: Bool,
-        _ help: String
+        key: String, _ kind: SettingKind, default defaultValue: DefaultValue = .none,
+        _ section: Section, for commands: [String], isSecret: Bool = false,
+        binding: (any Sendable)? = nil, _ help: String
     ) {
         self.key = key
         flag = SettingReport.flag(of: key)
-        self.short = short
+        short = nil
         shortNegation = nil
+        original = nil
         self.kind = kind
         self.binding = binding
         self.defaultValue = defaultValue
@@ -110,7 +107,7 @@ package struct Setting: Sendable {
     package init(
         flag: String, short: Character? = nil, shortNegation: Character? = nil, _ kind: SettingKind,
         default defaultValue: DefaultValue = .none, _ section: Section, for commands: [String],
-        isRipgrepFlag: Bool = false, _ help: String
+        isRipgrepFlag: Bool = false, original: Setting? = nil, _ help: String
     ) {
         self.flag = flag
         key = nil
@@ -124,7 +121,24 @@ package struct Setting: Sendable {
         binding = nil
         isSecret = false
         self.isRipgrepFlag = isRipgrepFlag
+        self.original = original
     }
+
+    /// Returns this flag with another range, default or help for some commands. The variant equals
+    /// this flag, so code that these commands share with others reads both alike.
+    func variant(
+        _ kind: SettingKind, default defaultValue: DefaultValue = .none, _ section: Section,
+        for commands: [String], _ help: String
+    ) -> Setting {
+        Setting(
+            flag: flag, kind, default: defaultValue, section, for: commands, original: self, help)
+    }
+
+    package static func == (left: Setting, right: Setting) -> Bool {
+        (left.original ?? left) === (right.original ?? right)
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(flag) }
 
     var repeatPolicy: RepeatPolicy {
         if kind.isList { return .accumulate }
@@ -140,5 +154,10 @@ package struct Setting: Sendable {
 
     /// The name used in `config show` and in error messages.
     var name: String { key ?? flag }
-
 }
+
+/// A setting that a command reads as a `Value`, as in `values[.timeout]`. Without a default,
+/// `Value` must be an optional, an array or `Bool`.
+///
+/// `@unchecked Sendable`: see `Setting`.
+package final class Flag<Value: SettingValue>: Setting, @unchecked Sendable {}

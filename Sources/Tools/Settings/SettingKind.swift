@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 import GrepvineTransport
 
 /// The type of a setting's value, which determines its syntax and valid range.
@@ -84,10 +85,7 @@ package indirect enum SettingKind: Hashable, Sendable {
             "a duration from \(DurationFormat.text(range.lowerBound)) to"
                 + " \(DurationFormat.text(range.upperBound)), such as "
                 + (range.contains(.milliseconds(500)) ? "500ms, 2s or 5m" : "2s or 5m")
-        case .choice(let choices):
-            choices.count < 2
-                ? choices.joined()
-                : choices.dropLast().joined(separator: ", ") + " or " + choices[choices.count - 1]
+        case .choice(let choices): choices.alternatives
         case .percentage: "a percentage from 0% to 100%, such as 0.5%"
         case .host: "a host name or an IP address, without a port"
         case .address(let port):

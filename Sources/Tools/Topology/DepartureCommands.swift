@@ -16,7 +16,7 @@ extension Command {
         try await invocation.watchTopology { watcher in
             let first = try await watcher.fetch()
             let names = invocation.names.filter {
-                !invocation.values.toggle("if-member") || !first.members(named: [$0]).isEmpty
+                !invocation.values[.ifMember] || !first.members(named: [$0]).isEmpty
             }
             guard !names.isEmpty else {
                 invocation.print(first)
@@ -24,7 +24,7 @@ extension Command {
             }
             let named = first.members(named: names).map(\.member.id)
             let started = try await watcher.submit(.leave(names))
-            guard !invocation.values.toggle("no-wait") else {
+            guard !invocation.values[.noWait] else {
                 return try await invocation.finish(&watcher) { _, _ in true }
             }
             let code = try await invocation.finish(&watcher) { report, _ in
@@ -61,12 +61,12 @@ extension Command {
             let (before, _) = try await watcher.wait(showsProgress: false) {
                 !$0.mayBeDeclaredDead(names, after: $1)
             }
-            let force = invocation.values.toggle("force")
+            let force = invocation.values[.force]
             let started = try await watcher.submit(.remove(names, force: force))
             for warning in started.removalWarnings(since: before, isForced: force) {
                 console.printMessage("grepvine: warning: \(warning)")
             }
-            let waits = !invocation.values.toggle("no-wait")
+            let waits = !invocation.values[.noWait]
             return try await invocation.finish(&watcher) { report, _ in
                 !waits || report.topology.plan == nil
             }

@@ -15,7 +15,7 @@ extension Command {
         ]
     ) { invocation in
         try await invocation.watchTopology { watcher in
-            guard invocation.values.toggle("wait") else {
+            guard invocation.values[.wait] else {
                 invocation.print(try await watcher.fetch())
                 return .success
             }
@@ -34,13 +34,13 @@ extension Command {
         ]
     ) { invocation in
         let change = try TopologyChange(
-            words: invocation.names, force: invocation.values.toggle("force"))
+            words: invocation.names, force: invocation.values[.force])
         let report = try await invocation.cluster.use {
             try await $0.topologyReport(after: change)
         }
         let formatter = TopologyFormatter(report)
         invocation.console.output.write(
-            invocation.values.toggle("json")
+            invocation.values[.json]
                 ? formatter.json : formatter.previewText(invocation.layout))
         return .success
     }
@@ -67,7 +67,7 @@ extension Command {
                 + " Otherwise the exit code is 1, and the output gives the reasons."
         ]
     ) { invocation in
-        guard invocation.values.toggle("safe-to-stop") else {
+        guard invocation.values[.safeToStop] else {
             throw CommandError("no check was selected; usage: grepvine check --safe-to-stop NAME")
         }
         let names = invocation.names
@@ -79,7 +79,7 @@ extension Command {
             json.member("reasons", reasons)
         }
         invocation.console.output.write(
-            invocation.values.toggle("json")
+            invocation.values[.json]
                 ? json : ([verdict] + reasons).joined(separator: "\n  ") + "\n")
         return reasons.isEmpty ? .success : .negative
     }
@@ -114,7 +114,7 @@ extension Invocation {
     {
         try await cluster.use { client in
             var watcher = TopologyWatcher(
-                client, console, timeout: values.optionalDuration("timeout"))
+                client, console, timeout: values[.waitLimit])
             return try await body(&watcher)
         }
     }
@@ -133,7 +133,7 @@ extension Invocation {
 
     func print(_ report: TopologyReport) {
         let formatter = TopologyFormatter(report)
-        console.output.write(values.toggle("json") ? formatter.json : formatter.text(layout))
+        console.output.write(values[.json] ? formatter.json : formatter.text(layout))
     }
 
     /// Starts a change and, with `--wait`, waits for the end of its rebalance.
@@ -141,7 +141,7 @@ extension Invocation {
         try await watchTopology { watcher in
             _ = try await watcher.fetch()
             let started = try await watcher.submit(change)
-            let waits = values.toggle("wait")
+            let waits = values[.wait]
             return try await finish(&watcher) { report, _ in
                 if case .join = change {
                     for member in started.members where member.state == .joining {

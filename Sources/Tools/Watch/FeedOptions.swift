@@ -5,26 +5,25 @@ struct FeedOptions {
     let start: GrepvineFeedStart
     let cursorFile: CursorFile?
     /// The number of changes or documents after which the command ends.
-    var limit: Int?
+    let limit: Int?
     /// The time after which the command ends.
     let duration: Duration?
     /// Whether the command ends when the feed has caught up.
     let endsWhenCaughtUp: Bool
     let retryFor: Duration
 
-    /// - Parameters:
-    ///   - values: The command's flags.
-    ///   - start: The start of a feed without a cursor.
-    init(_ values: ResolvedSettings, start: GrepvineFeedStart) throws(CommandError) {
-        let given = values.optionalText("cursor")
-        cursorFile = values.rawValue("cursor-file").map(CursorFile.init)
+    /// - Parameter start: The start of a feed without a cursor.
+    init(
+        _ values: ResolvedSettings, start: GrepvineFeedStart, cursor given: String?, limit: Int?,
+        duration: Duration?
+    ) throws(CommandError) {
+        cursorFile = values[.cursorFile].map(CursorFile.init)
         guard given == nil || cursorFile == nil else {
             throw CommandError("--cursor cannot be used with --cursor-file")
         }
         self.start = (try cursorFile?.read() ?? given).map(GrepvineFeedStart.cursor) ?? start
-        limit = values.optionalInteger("limit")
-        duration = values.givenTimeout
-        endsWhenCaughtUp = values.toggle("once")
-        retryFor = values.duration("retry-for")
+        (self.limit, self.duration) = (limit, duration)
+        endsWhenCaughtUp = values[.once]
+        retryFor = values[.feedRetry]
     }
 }

@@ -18,15 +18,17 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        guard !values.toggle("existing") || !values.isGiven("cursor") else {
+        guard !values[.existing] || !values.isGiven(.watchCursor) else {
             throw CommandError("--existing cannot be used with --cursor")
         }
-        let options = try FeedOptions(values, start: values.toggle("existing") ? .existing : .now)
+        let options = try FeedOptions(
+            values, start: values[.existing] ? .existing : .now, cursor: values[.watchCursor],
+            limit: values[.watchLimit], duration: values[.waitLimit])
         var query = ChangeQuery()
         query.prefix = try Key.checkedPrefix(invocation.arguments.first?.bytes ?? [])
-        query.includesValues = values.toggle("values")
-        query.includesExpiries = values.toggle("expiries")
-        let printer = ChangePrinter(isJSON: values.toggle("json"))
+        query.includesValues = values[.printValues]
+        query.includesExpiries = values[.expiries]
+        let printer = ChangePrinter(isJSON: values[.json])
         return try await invocation.cluster.use(
             FeedRun(query, options, printer, invocation.console).run)
     }

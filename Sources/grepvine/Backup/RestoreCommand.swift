@@ -27,7 +27,7 @@ extension Command {
             (try BackupManifest(of: directory), try RecordFileReport.files(at: directory))
         }
         return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
-            if !invocation.values.toggle("overwrite") {
+            if !invocation.values[.overwrite] {
                 try await client.requireNoKeys(in: listing)
             }
             var run = RestoreRun(invocation, manifest, listing)
@@ -59,7 +59,7 @@ private struct RestoreRun {
         let isWhole = listing == GrepQuery.listingKeys()
         console = invocation.console
         self.manifest = manifest
-        level = invocation.values.consistency("consistency")
+        level = invocation.values[.consistency]
         cluster = invocation.cluster
         progress = TransferProgress(
             "keys", total: isWhole ? manifest.keys : nil, totalBytes: isWhole ? manifest.bytes : 0,

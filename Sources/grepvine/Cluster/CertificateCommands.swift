@@ -15,7 +15,7 @@ extension Command {
         ]
     ) { invocation in
         try invocation.writeCertificates { directory, lifetime throws(CertificateError) in
-            try directory.create(hosts: invocation.values.texts("hosts"), lifetime: lifetime)
+            try directory.create(hosts: invocation.values[.hosts], lifetime: lifetime)
         }
     }
 
@@ -45,7 +45,7 @@ extension Command {
             "--hosts adds to the hosts of node.pem; delete that file first to replace them.",
         ]
     ) { invocation in
-        let hosts = invocation.values.texts("hosts")
+        let hosts = invocation.values[.hosts]
         return try invocation.writeCertificates { directory, lifetime throws(CertificateError) in
             try directory.renew(hosts: hosts, lifetime: lifetime)
         }
@@ -60,7 +60,7 @@ extension Invocation {
         guard let path = arguments[0].text else {
             throw CommandError("the directory name must be UTF-8")
         }
-        let (directory, lifetime) = (CertificateDirectory(path), values.duration("expires"))
+        let (directory, lifetime) = (CertificateDirectory(path), values[.expires])
         do {
             for name in try write(directory, lifetime) {
                 console.output.write("\(path)/\(name)\n")

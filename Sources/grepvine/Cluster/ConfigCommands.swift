@@ -10,7 +10,7 @@ extension Command {
     ) { invocation in
         let topology = try await invocation.cluster.use { try await $0.topology() }
         let list = ClusterSettingList(topology)
-        invocation.console.output.write(invocation.values.toggle("json") ? list.json : list.text)
+        invocation.console.output.write(invocation.values[.json] ? list.json : list.text)
         return .success
     }
 
@@ -32,11 +32,11 @@ extension Command {
             try await invocation.confirmEviction(setting: name, to: value, client)
             let topology = try await client.change(topology: .set(name: name, value: value))
             var rollout = SettingRollout(name: name, topology: topology)
-            await rollout.wait(client, timeout: invocation.values.duration("timeout"))
+            await rollout.wait(client, timeout: invocation.values[.timeout])
             return rollout
         }
         invocation.console.output.write(
-            invocation.values.toggle("json") ? rollout.json : rollout.text)
+            invocation.values[.json] ? rollout.json : rollout.text)
         return rollout.pending.isEmpty ? .success : .negative
     }
 }
@@ -45,7 +45,7 @@ extension Invocation {
     fileprivate func confirmEviction(setting name: String, to value: String, _ client: Client)
         async throws
     {
-        guard !values.toggle("yes") else { return }
+        guard !values[.confirmSetting] else { return }
         let bytes = try await EvictionForecast.bytes(setting: name, to: value, client)
         guard bytes > 0 else { return }
         let warning =

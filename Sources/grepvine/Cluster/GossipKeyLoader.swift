@@ -11,8 +11,8 @@ enum GossipKeyLoader {
         -> [SecretKey]
     {
         var keys =
-            values.optionalText("gossip-key").flatMap { SecretKey(text: $0) }.map { [$0] } ?? []
-        guard let path = values.rawValue("gossip-key-file") else { return keys }
+            values[.gossipKey].flatMap { SecretKey(text: $0) }.map { [$0] } ?? []
+        guard let path = values[.gossipKeyFile] else { return keys }
         let more = try readKeys(path, console)
         keys += more.filter { !keys.contains($0) }
         guard !more.isEmpty, keys.count <= KeyringMetadata.capacity, Set(keys).count == keys.count
@@ -71,8 +71,8 @@ extension ServerConfiguration {
     mutating func useGossipKeys(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
     {
         gossipKeys = try GossipKeyLoader.configured(values, console)
-        let mode = values.optionalText("gossip-encryption")
-        if gossipKeys.isEmpty, mode != "off", let directory = values.optionalText("tls-dir") {
+        let mode = values[.gossipEncryption]
+        if gossipKeys.isEmpty, mode != .off, let directory = values[.tlsDir] {
             let path = RawArgument(directory + "/gossip.key")
             gossipKeys = try GossipKeyLoader.readKeys(path, console)
             guard !gossipKeys.isEmpty else { throw CommandError("\(path): found no key") }
@@ -80,7 +80,7 @@ extension ServerConfiguration {
             gossipEncryption = tlsMode.flatMap { GossipEncryption(rawValue: $0.rawValue) }
         }
         guard let mode else { return }
-        gossipEncryption = GossipEncryption(rawValue: mode)
+        gossipEncryption = mode
         if gossipEncryption != .off, gossipKeys.isEmpty, dataDirectory == nil {
             throw CommandError(
                 "--gossip-encryption \(mode) requires a key; create one with `grepvine"

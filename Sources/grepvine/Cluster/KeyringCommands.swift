@@ -78,7 +78,7 @@ extension Invocation {
         _ operation: KeyringChange.Operation, adding key: SecretKey? = nil
     ) async throws -> ExitCode {
         var keys = try GossipKeyLoader.configured(values, console)
-        if keys.isEmpty, let directory = values.optionalText("tls-dir") {
+        if keys.isEmpty, let directory = values[.tlsDir] {
             keys = try GossipKeyLoader.readKeys(RawArgument(directory + "/gossip.key"), console)
         }
         guard let currentKey = keys.first else {
@@ -86,7 +86,7 @@ extension Invocation {
                 "a current gossip key is required; use --gossip-key-file FILE or"
                     + " GREPVINE_GOSSIP_KEY")
         }
-        let isForced = command.settings.contains { $0.flag == "force" } && values.toggle("force")
+        let isForced = values.accepts(.forceKeyring) && values[.forceKeyring]
         let report = try await cluster.proxied.use { client in
             let current = try await client.keyring()
             let cluster = try await client.topology().cluster
@@ -100,7 +100,7 @@ extension Invocation {
 
     fileprivate func print(_ report: KeyringReport) -> ExitCode {
         console.output.write(
-            values.toggle("json") ? KeyringFormatter.json(report) : KeyringFormatter.table(report))
+            values[.json] ? KeyringFormatter.json(report) : KeyringFormatter.table(report))
         return report.nodes.allSatisfy { $0.state == .current } ? .success : .partial
     }
 }

@@ -1,3 +1,4 @@
+import GrepvineReports
 import GrepvineTools
 
 /// The entry point of `grepvine`: finds the subcommand, resolves its settings, runs it, and
@@ -53,14 +54,15 @@ enum CommandLineTool {
         let ignored = try OpenTelemetryEnvironment(variables: console.variables).apply(to: &values)
         let notices = values.warnings + (ignored.map { [$0] } ?? [])
         for notice in notices { console.printMessage("grepvine: \(notice)") }
-        if command.settings.contains(where: { $0.flag == "prefix" }),
-            values.texts("prefix").contains(where: { $0.utf8.contains(UInt8(ascii: "*")) })
-        {
+        func parts(of settings: Setting...) -> [RawArgument] {
+            settings.flatMap { values.input(of: $0).parts }
+        }
+        let prefixes = parts(
+            of: .keyPrefix, .addedPrefix, .rolePrefixes, .benchPrefix, .grep(.prefix))
+        if prefixes.contains(where: { $0.bytes.contains(UInt8(ascii: "*")) }) {
             console.printMessage("grepvine: the * in --prefix is a plain character, not a wildcard")
         }
-        if command.settings.contains(where: { $0.flag == "glob" }),
-            values.texts("glob").contains(where: { $0.utf8.starts(with: "@db".utf8) })
-        {
+        if parts(of: .glob, .grep(.glob)).contains(where: { $0.hasPrefix("@db") }) {
             console.printMessage(
                 "grepvine: --glob matches names without their @dbN/; select a database with --db")
         }
@@ -130,7 +132,7 @@ enum CommandLineTool {
         _ command: Command, arguments: ArraySlice<RawArgument>, on console: Console
     ) throws(CommandError) -> ResolvedSettings {
         var values = ResolvedSettings(command.settings)
-        guard command.settings.contains(where: { $0.flag == "config" }) else { return values }
+        guard values.accepts(.config) else { return values }
         let path =
             ArgumentParser.configPath(in: arguments)
             ?? console.variables["GREPVINE_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }

@@ -14,13 +14,13 @@ extension Command {
         let output = invocation.console.output
         let listed = try await settings(invocation)
         output.write(
-            invocation.values.toggle("json")
+            invocation.values[.json]
                 ? SettingFormatter.json(listed) : SettingFormatter.table(listed))
         return .success
     }
 
     private static func settings(_ invocation: Invocation) async throws -> [SettingReport] {
-        guard let address = invocation.values.address("server") else {
+        guard let address = invocation.values[.server].first else {
             let served = Setting.accepted(by: "serve").compactMap(\.key)
             return invocation.values.listed.filter { served.contains($0.name) }
         }

@@ -48,7 +48,7 @@ extension Command {
             }
         }
         invocation.console.output.write(
-            invocation.values.toggle("json")
+            invocation.values[.json]
                 ? InspectFormatter.json(reports) : InspectFormatter.table(reports))
         return isValid && reports.allSatisfy { $0.corruptRanges.isEmpty && $0.missingBytes == 0 }
             ? .success : .negative

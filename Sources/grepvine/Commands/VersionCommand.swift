@@ -12,7 +12,7 @@ extension Command {
         ]
     ) { invocation in
         invocation.console.output.write(
-            invocation.values.toggle("json") ? BuildReport.json : BuildReport.text)
+            invocation.values[.json] ? BuildReport.json : BuildReport.text)
         return .success
     }
 }

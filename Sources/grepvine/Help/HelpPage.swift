@@ -48,7 +48,7 @@ enum HelpPage {
             showsAllFlags
             ? []
             : command.commonFlags.compactMap { flag in
-                settings.first { $0.flag == flag }
+                settings.first { $0 == flag }
             }
         guard common.isEmpty else {
             text += "\nCommon flags:\n" + common.map(entry).joined()
@@ -93,7 +93,7 @@ extension Setting {
     var notes: [String] {
         var notes: [String] = []
         if case .text(let text) = defaultValue, !text.isEmpty { notes.append("default: \(text)") }
-        if case .byPreset(let local, let lan, let wan) = defaultValue {
+        if case .byPreset(_, let local, let lan, let wan) = defaultValue {
             notes.append(
                 Set([local, lan, wan]).count == 1
                     ? "default: \(lan)" : "default: local \(local), lan \(lan), wan \(wan)")

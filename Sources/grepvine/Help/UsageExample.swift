@@ -1,3 +1,4 @@
+import GrepvineReports
 import GrepvineTools
 
 /// An example command line and its explanation, for help and the manual page.
@@ -17,35 +18,36 @@ extension Command {
     var examples: [UsageExample] { Self.allExamples[name] ?? [] }
 
     /// The flags shown by `--help`; empty if the command has so few that all are shown.
-    var commonFlags: [String] {
+    var commonFlags: [Setting] {
         if let flags = Self.allCommonFlags[name] { return flags }
         guard settings.count > 16 else { return [] }
-        return settings.filter { $0.section != .security || $0.flag == "tls-dir" }.map(\.flag)
+        return settings.filter { $0.section != .security || $0 == .tlsDir }
     }
 
-    private static let allCommonFlags: [String: [String]] = [
+    private static let allCommonFlags: [String: [Setting]] = [
         "serve": [
-            "name", "listen", "port", "resp-port", "http-port", "seeds", "expect", "data",
-            "max-memory", "eviction", "tls-dir", "insecure", "config",
+            .nodeName, .listen, .port, .respPort, .httpPort, .seeds, .expect, .data, .maxMemory,
+            .eviction, .tlsDir, .insecure, .config,
         ],
-        "dev": ["nodes", "secure", "port", "resp-port", "http-port", "replicas", "max-memory"],
-        "config check": ["config", "data", "tls-dir"],
-        "ready": ["wait", "config", "http-port", "tls-dir"],
-        "config show": ["server", "json", "config"],
+        "dev": [.nodeCount, .secure, .port, .respPort, .httpPort, .replicas, .maxMemory],
+        "config check": [.config, .data, .tlsDir],
+        "ready": [.readyWait, .config, .httpPort, .tlsDir],
+        "config show": [.server, .json, .config],
         "user add": [
-            "role", "prefix", "rules", "password-file", "certificate-only", "server", "tls-dir",
+            .role, .rolePrefixes, .rules, .newPasswordFile, .certificateOnly, .server, .tlsDir,
         ],
-        "token create": ["role", "prefix", "expires", "comment", "json", "server", "tls-dir"],
+        "token create": [.role, .rolePrefixes, .tokenLifetime, .comment, .json, .server, .tlsDir],
         "grep": [
-            "ignore-case", "fixed-strings", "line-number", "count", "files-with-matches",
-            "context", "prefix", "glob", "json-path", "newer-than", "limit", "json",
-            "and", "not", "sortr", "total", "count-by", "db", "follow", "delete", "server",
+            .grep(.ignoreCase), .grep(.fixed), .lineNumber, .grep(.count), .grep(.files),
+            .grep(.context), .grep(.prefix), .grep(.glob), .grep(.jsonPath), .grep(.newerThan),
+            .grep(.limit), .json, .grep(.and), .grep(.not), .grep(.sortReverse), .grep(.total),
+            .grep(.countBy), .grep(.database), .follow, .delete, .server,
         ],
         "import": [
-            "prefix", "key", "ttl", "consistency", "restart", "from", "overwrite", "dry-run",
-            "json", "server", "tls-dir",
+            .addedPrefix, .keyField, .importTTL, .consistency, .restart, .from, .migrationOverwrite,
+            .migrationDryRun, .json, .server, .tlsDir,
         ],
-        "bench": ["mode", "test", "clients", "keys", "seconds", "grep", "server"],
+        "bench": [.mode, .clients, .benchKeys, .seconds, .benchPatterns, .server],
     ]
 
     private static let allExamples: [String: [UsageExample]] = [
@@ -288,7 +290,7 @@ extension Command {
         "chaos show": [UsageExample("chaos show", "list the active faults")],
         "chaos heal": [UsageExample("chaos heal", "remove all faults")],
         "bench": [
-            UsageExample("bench --clients 16", "compare proxy and direct routing on a cluster"),
+            UsageExample("bench --clients 16", "compare proxy and direct routing on a cluster")
         ],
         "version": [UsageExample("version", "print the version")],
         "man": [UsageExample("man > grepvine.1", "write a file to view with `man -l`")],

@@ -17,7 +17,7 @@ extension Command {
     ) { invocation in
         try await invocation.cluster.use { client in
             let session = MCPStdioSession(
-                MCPServer(allowsWrites: invocation.values.toggle("write")), client,
+                MCPServer(allowsWrites: invocation.values[.write]), client,
                 output: invocation.console.output)
             let error: String? = await withCheckedContinuation { continuation in
                 let hasStarted = WorkerThread.detach("mcp-input") {
@@ -63,8 +63,10 @@ extension Setting {
             key: "mcp.write", .toggle, to: \.node.allowsMCPWrites, .node,
             for: ["serve", "dev", "config show"],
             "Offer the tools write, edit and delete at /mcp on the HTTP port."),
-        Setting(
-            flag: "write", .toggle, .general, for: ["mcp"],
-            "Offer the tools write, edit and delete. Default: read-only."),
+        write,
     ]
+
+    static let write = Flag<Bool>(
+        flag: "write", .toggle, .general, for: ["mcp"],
+        "Offer the tools write, edit and delete. Default: read-only.")
 }

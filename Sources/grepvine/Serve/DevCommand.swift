@@ -86,7 +86,7 @@ enum DevCluster {
     static func certificates(_ values: ResolvedSettings, in parent: String? = nil) throws
         -> CertificateDirectory?
     {
-        guard values.toggle("secure") else { return nil }
+        guard values[.secure] else { return nil }
         var template = Array("\(parent ?? "/tmp")/grepvine-XXXXXX".utf8CString)
         let path = template.withUnsafeMutableBufferPointer {
             mkdtemp($0.baseAddress!).map { String(cString: $0) }
@@ -95,7 +95,7 @@ enum DevCluster {
             throw CommandError("cannot create a directory for the certificates: \(systemError)")
         }
         let directory = CertificateDirectory(path)
-        try directory.create(hosts: [values.text("listen")])
+        try directory.create(hosts: [values[.listen]])
         return directory
     }
 
@@ -109,7 +109,7 @@ enum DevCluster {
     )
         throws -> [Server]
     {
-        let count = values.integer("nodes")
+        let count = values[.nodeCount]
         var first = ServerConfiguration(common: values)
         first.spanSink = spanSink
         if let certificates {
@@ -139,7 +139,7 @@ enum DevCluster {
                 configuration,
                 log: LogWriter(
                     values, name: configuration.node.name,
-                    minLevel: values["log-level"]?.origin == .defaultValue ? .warning : nil))
+                    minLevel: values.origin(of: .logLevel) == .defaultValue ? .warning : nil))
         }
     }
 

@@ -16,9 +16,9 @@ extension Command {
         ]
     ) { invocation in
         let probes = try PerCoreNodes.configurations(
-            ServerConfiguration(invocation.values), count: invocation.values.integer("cores")
+            ServerConfiguration(invocation.values), count: invocation.values[.cores]
         ).map(ReadinessProbe.init)
-        let deadline = SystemClock.instant() + invocation.values.duration("wait")
+        let deadline = SystemClock.instant() + invocation.values[.readyWait]
         while true {
             do throws(CommandError) {
                 for probe in probes { try probe.check() }

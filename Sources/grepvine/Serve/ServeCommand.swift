@@ -44,8 +44,8 @@ extension ServerConfiguration {
     /// Builds and validates the configuration of `serve` from its settings.
     init(_ values: ResolvedSettings) throws(CommandError) {
         self.init(common: values)
-        isNamedByHost = values["name"]?.origin == .defaultValue
-        if values["advertise"]?.origin ?? .defaultValue == .defaultValue {
+        isNamedByHost = values.origin(of: .nodeName) == .defaultValue
+        if values.origin(of: .advertise) ?? .defaultValue == .defaultValue {
             advertiseLoopbackIfAlone()
         }
         tls = try Self.certificateFiles(values)
@@ -58,13 +58,13 @@ extension ServerConfiguration {
         self.init()
         isFromFlags = true
         node.commit = buildCommit()
-        node.scriptEngine = values.text("scripting") == "on" ? .lua : nil
+        node.scriptEngine = values[.scripting] ? .lua : nil
         node.webConsoleFiles = WebConsole.files
-        node.use(gossipPreset: values.text("gossip-preset"))
-        for setting in values.settings {
-            guard let text = values.optionalText(setting.flag) else { continue }
-            (setting.binding as? SettingBinding)?.set(&self, text)
+        node.use(gossipPreset: values[.gossipPreset])
+        for setting in values.settings where values.isSet(setting) {
+            (setting.binding as? SettingBinding)?.set(&self, values.input(of: setting))
         }
+        node.limits.maxValueSize = values[.maxValueSize]
         node.limits.maxConcurrentSearches = node.limits.maxConcurrentGreps
         node.gossip.minDeadProbeDelay = min(
             node.gossip.minDeadProbeDelay, node.gossip.maxDeadProbeDelay)
@@ -75,10 +75,10 @@ extension ServerConfiguration {
     private static func certificateFiles(_ values: ResolvedSettings) throws(CommandError)
         -> TLSConfiguration?
     {
-        let directory = values.optionalText("tls-dir").map(TLSConfiguration.node(directory:))
-        let ca = values.optionalText("tls-ca") ?? directory?.caFile
-        let certificate = values.optionalText("tls-cert") ?? directory?.certificateFile
-        let key = values.optionalText("tls-key") ?? directory?.keyFile
+        let directory = values[.tlsDir].map(TLSConfiguration.node(directory:))
+        let ca = values[.tlsCA] ?? directory?.caFile
+        let certificate = values[.tlsCert] ?? directory?.certificateFile
+        let key = values[.tlsKey] ?? directory?.keyFile
         if ca == nil, certificate == nil, key == nil { return nil }
         guard let ca, let certificate, let key else {
             throw CommandError(
@@ -104,7 +104,7 @@ extension LogWriter {
     /// Creates a log writer from the log settings. A non-nil `minLevel` overrides `--log-level`.
     init(_ values: ResolvedSettings, name: String, minLevel: LogEvent.Level? = nil) {
         self.init(
-            node: name, format: Format(rawValue: values.text("log-format")),
-            minimum: minLevel ?? LogEvent.Level(name: values.text("log-level")) ?? .info)
+            node: name, format: Format(rawValue: values[.logFormat]),
+            minimum: minLevel ?? LogEvent.Level(name: values[.logLevel]) ?? .info)
     }
 }

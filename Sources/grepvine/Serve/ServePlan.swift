@@ -18,7 +18,7 @@ struct ServePlan {
         spanExporter = try SpanExporter.configured(values, console, name: base.node.name)
         base.spanSink = spanExporter
         self.base = base
-        nodes = try PerCoreNodes.configurations(base, count: values.integer("cores"))
+        nodes = try PerCoreNodes.configurations(base, count: values[.cores])
         let hasDirectory = try base.dataDirectory.map { [nodes] in
             try PerCoreDataDirectory.check($0, cores: nodes.count)
         }

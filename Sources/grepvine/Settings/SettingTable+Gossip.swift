@@ -23,7 +23,8 @@ extension Setting {
         presetSetting(
             "gossip.healthLimit", .integer(1...32), \.node.gossip.maxLocalHealthMultiplier,
             "Maximum factor by which a node that is itself slow lengthens its probe interval and "
-                + "timeout. Higher means fewer false alarms but later detection; 1 disables it."),
+                + "timeout. Higher means fewer false alarms but later detection; 1 disables it"
+                + " and the grace period."),
         presetSetting(
             "gossip.suspicionMultiplier", .integer(1...50), \.node.gossip.suspicionMultiplier,
             "Minimum time before a suspect node is declared dead, in probe intervals times log10 "
@@ -85,7 +86,7 @@ extension Setting {
                 + "rejected."),
     ]
 
-    private static func presetSetting<Value: SettingConvertible>(
+    private static func presetSetting<Value: SettingValue>(
         _ key: String, _ kind: SettingKind, _ path: SettingBinding.Path<Value>, _ help: String
     ) -> Setting {
         let binding = SettingBinding(path, kind)
@@ -96,7 +97,8 @@ extension Setting {
         }
         return Setting(
             key: key, kind, to: path,
-            default: .byPreset(local: text(.local), lan: text(.lan), wan: text(.wan)), .gossip,
+            default: .byPreset(
+                .gossipPreset, local: text(.local), lan: text(.lan), wan: text(.wan)), .gossip,
             for: ["serve", "dev", "config show"], help)
     }
 }

@@ -25,8 +25,5 @@ extension Setting {
             to: \.node.rebalance.concurrency,
             .limits, for: nodes,
             "Maximum number of partitions that one node receives at once."),
-        Setting(
-            flag: "if-member", .toggle, .general, for: ["leave"],
-            "Skip names that are not members, such as nodes that have already left."),
     ]
 }

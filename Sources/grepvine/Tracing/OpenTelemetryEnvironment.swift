@@ -8,36 +8,32 @@ struct OpenTelemetryEnvironment {
     /// Applies the variables, and returns a notice if it ignores an endpoint. Without an endpoint
     /// the others are not read, because they may be meant for another program.
     func apply(to values: inout ResolvedSettings) throws(CommandError) -> String? {
-        guard values.settings.contains(where: { $0.flag == "trace-endpoint" }),
-            !isDisabled
-        else { return nil }
+        guard values.accepts(.traceEndpoint), !isDisabled else { return nil }
         func set(
-            _ flag: String, _ variable: (name: String, text: String)?,
+            _ setting: Setting, _ variable: (name: String, text: String)?,
             _ convert: (String) -> String = { $0 }
         ) throws(CommandError) {
-            guard let variable, values[flag] == nil,
-                let setting = values.settings.first(where: { $0.flag == flag })
-            else { return }
+            guard let variable, !values.isSet(setting) else { return }
             try values.set(
                 setting, to: RawArgument(convert(variable.text)), from: .environment(variable.name))
         }
-        if values["trace-endpoint"] == nil {
+        if !values.isSet(.traceEndpoint) {
             guard let endpoint = exporterVariable("ENDPOINT") else { return nil }
             if let transport = exporterVariable("PROTOCOL"), transport.text.lowercased() == "grpc" {
                 return "\(endpoint.name) is ignored, because \(transport.name) is grpc; set"
                     + " --trace-endpoint to the collector's OTLP/HTTP port to export traces"
             }
-            try set("trace-endpoint", endpoint) { url in
+            try set(.traceEndpoint, endpoint) { url in
                 guard endpoint.name == "OTEL_EXPORTER_OTLP_ENDPOINT" else { return url }
                 return url + (url.last == "/" ? "v1/traces" : "/v1/traces")
             }
         }
-        try set("trace-service", variable("OTEL_SERVICE_NAME"))
-        try set("trace-attributes", variable("OTEL_RESOURCE_ATTRIBUTES"))
-        try set("trace-headers", exporterVariable("HEADERS"))
-        try set("trace-ca", exporterVariable("CERTIFICATE"))
-        try set("trace-timeout", exporterVariable("TIMEOUT")) { Int($0) == nil ? $0 : $0 + "ms" }
-        try set("trace-compression", exporterVariable("COMPRESSION"))
+        try set(.traceService, variable("OTEL_SERVICE_NAME"))
+        try set(.traceAttributes, variable("OTEL_RESOURCE_ATTRIBUTES"))
+        try set(.traceHeaders, exporterVariable("HEADERS"))
+        try set(.traceCA, exporterVariable("CERTIFICATE"))
+        try set(.traceTimeout, exporterVariable("TIMEOUT")) { Int($0) == nil ? $0 : $0 + "ms" }
+        try set(.traceCompression, exporterVariable("COMPRESSION"))
         return nil
     }
 

@@ -26,22 +26,22 @@ struct TraceExportSettings: Sendable {
 
     /// Returns nil if no endpoint is set.
     init?(_ values: ResolvedSettings, _ console: Console) throws(CommandError) {
-        guard let endpoint = values.optionalText("trace-endpoint"), !endpoint.isEmpty else {
+        guard let endpoint = values[.traceEndpoint], !endpoint.isEmpty else {
             return nil
         }
-        (url, isLoopback) = try Self.parse(endpoint, source: values.source(of: "trace-endpoint"))
+        (url, isLoopback) = try Self.parse(endpoint, source: values.source(of: .traceEndpoint))
         headers = try Self.headers(values, console)
-        caFile = values.optionalText("trace-ca")
-        timeout = values.duration("trace-timeout")
-        usesGzip = values.text("trace-compression") == "gzip"
+        caFile = values[.traceCA]
+        timeout = values[.traceTimeout]
+        usesGzip = values[.traceCompression] == "gzip"
         var resource = ["service.version": ServerVersion.version, "host.name": console.hostName]
-        for (name, value) in try Self.pairs("trace-attributes", values) { resource[name] = value }
-        if resource["service.name"] == nil || values["trace-service"]?.origin != .defaultValue {
-            resource["service.name"] = values.text("trace-service")
+        for (name, value) in try Self.pairs(.traceAttributes, values) { resource[name] = value }
+        if resource["service.name"] == nil || values.origin(of: .traceService) != .defaultValue {
+            resource["service.name"] = values[.traceService]
         }
         self.resource = resource
         guard let caFile else { return }
-        let source = values.source(of: "trace-ca")
+        let source = values.source(of: .traceCA)
         guard url.hasPrefix("https:") else {
             throw CommandError("\(source): a certificate authority needs an https endpoint")
         }
@@ -76,11 +76,11 @@ struct TraceExportSettings: Sendable {
     private static func headers(_ values: ResolvedSettings, _ console: Console)
         throws(CommandError) -> [Pair]
     {
-        var headers = try pairs("trace-headers", values)
+        var headers = try pairs(.traceHeaders, values)
         for (index, header) in headers.enumerated() {
-            try check(header, source: "\(values.source(of: "trace-headers")): item \(index + 1)")
+            try check(header, source: "\(values.source(of: .traceHeaders)): item \(index + 1)")
         }
-        guard let path = values.rawValue("trace-headers-file") else { return headers }
+        guard let path = values[.traceHeadersFile] else { return headers }
         let lines = try console.readFile(path).split(
             separator: 10, omittingEmptySubsequences: false)
         for (index, bytes) in lines.enumerated() {
@@ -114,11 +114,12 @@ struct TraceExportSettings: Sendable {
 
     /// Parses a setting in OpenTelemetry's format: `name=value` pairs, separated by commas, with
     /// percent-encoded values.
-    private static func pairs(_ flag: String, _ values: ResolvedSettings) throws(CommandError)
+    private static func pairs(_ flag: Flag<String?>, _ values: ResolvedSettings)
+        throws(CommandError)
         -> [Pair]
     {
         var pairs: [Pair] = []
-        for item in (values.optionalText(flag) ?? "").split(separator: ",") {
+        for item in (values[flag] ?? "").split(separator: ",") {
             let parts = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[0].trimmed.isEmpty,
                 let bytes = HTTPRequest.decodedPath(parts[1].trimmed[...].utf8),

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineReports
 import GrepvineServices
 import GrepvineTransport
 
@@ -8,7 +9,7 @@ import GrepvineTransport
 /// they are complete.
 enum GrepCommands {
     private static let optionNames: [String] =
-        GrepOption.table.filter { $0.name != "db" }.map { $0.name.uppercasedKeyword }
+        GrepOption.table.filter { $0 !== GrepOption.database }.map { $0.name.uppercasedKeyword }
 
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
@@ -192,7 +193,7 @@ extension GrepRequestBuilder {
     /// Restricts the search to a database, and translates the key names in the options to stored
     /// keys.
     fileprivate mutating func restrict(toDatabase number: Int) throws(GrepOptionError) {
-        guard !has("db") else { throw GrepOptionError("use SELECT to choose the database") }
+        guard !has(.database) else { throw GrepOptionError("use SELECT to choose the database") }
         query.database = number
         query.keyPrefix = try stored(query.keyPrefix)
         for index in query.atLeast.indices {

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineJSON
+import GrepvineReports
 
 extension MCPTool {
     static let changes = MCPTool(
@@ -20,7 +21,7 @@ extension MCPTool {
                 "wait", .integer(0...30), "Seconds to wait if there is no change yet. Default: 0."),
             MCPParameter(
                 "limit", .integer(1...200), "The maximum number of changes. Default: 100."),
-        ] + MCPParameter.filters,
+        ] + MCPParameter.grep([.content]),
         output: .covered([
             "changes": .array(
                 of: .object(
@@ -68,7 +69,7 @@ struct MCPChanges: MCPToolRun {
         query.maxBatchEvents = arguments.integer("limit") ?? 100
         query.maxBatchBytes = MCPResult.maxBytes / 2
         wait = .seconds(arguments.integer("wait") ?? 0)
-        var grep = try arguments.grep()
+        var grep = try arguments.grep([.content])
         (grep.query.keyPrefix, grep.query.output) = (query.prefix, .keys)
         if grep.testsContent { query.grep = grep.query }
     }

@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineJSON
+import GrepvineReports
 import GrepvineSearch
 
 /// The deletion of one key, optionally at a version.
@@ -10,7 +10,7 @@ struct MCPKeyDelete: MCPToolRun {
 
     init(_ arguments: MCPArguments) throws(Failure) {
         (key, version) = (try arguments.key(), try arguments.version())
-        let query = try arguments.grep().query
+        let query = try arguments.grep([.content, .age]).query
         guard query.pattern.isEmpty, query.filter == DocumentFilter() else {
             throw .badArgument("patterns and filters apply to a prefix, not to a key")
         }
@@ -55,7 +55,7 @@ struct MCPPrefixDelete: MCPToolRun {
             throw .badArgument("version applies to a key, not to a prefix")
         }
         var listing = try KeyListing(prefix: prefix, limit: Self.maxKeys)
-        let grep = try arguments.grep()
+        let grep = try arguments.grep([.content, .age])
         if let problem = GrepJob(grep.query, .delete).patternProblem { throw .badArgument(problem) }
         (listing.query.pattern, listing.query.filter) = (grep.query.pattern, grep.query.filter)
         if grep.testsContent {

@@ -1,7 +1,7 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineJSON
 import GrepvineQueries
+import GrepvineReports
 
 extension MCPTool {
     static let grep = MCPTool(
@@ -12,25 +12,13 @@ extension MCPTool {
             + " \(MCPExcerpt.maxBytes) bytes around the first match; use read for the rest."
             + " Compression, base64 and JSON escapes are removed first.",
         isReadOnly: true,
-        parameters: MCPParameter.filters + MCPParameter.ages + [
+        parameters: MCPParameter.grep(GrepOption.Role.allCases) + [
             .prefix,
-            MCPParameter("glob", "A Redis KEYS pattern for the whole key: *.md. ! excludes."),
             MCPParameter("order", .choice(["key", "newest", "oldest"]), "Default: key."),
-            MCPParameter("timestamps", .flag, "Show when each document was written."),
-            MCPParameter("total", .flag, "Return only the number of hits. Needs no pattern."),
-            MCPParameter("count_by", "Count by a JSON path, match, prefix or a duration (1h)."),
-            MCPParameter("raw", .flag, "Search only the stored bytes, without decoding."),
-            MCPParameter("key_names", .flag, "Search the keys instead of the documents."),
-            MCPParameter(
-                "unreadable", .flag, "With an empty pattern, list what cannot be decoded."),
-            MCPParameter("context", .integer(0...10), "Lines to show before and after a match."),
             MCPParameter(
                 "output", .choice(["lines", "keys", "counts"]),
                 "Return the matching lines (the default), only the keys, or the number of"
                     + " matching lines in each document."),
-            MCPParameter(
-                "limit", .integer(1...1000),
-                "The maximum number of matching lines, documents or groups. Default: 100."),
             .cursor,
         ],
         output: .covered([
@@ -69,13 +57,9 @@ struct MCPGrep: MCPToolRun {
     private var summary = GrepSummary()
     private let includesTimes: Bool
 
-    private static let options = [
-        "glob", "context", "limit", "raw", "key_names", "unreadable", "total", "count_by",
-    ]
-
     init(_ arguments: MCPArguments) throws(Failure) {
-        query = try arguments.grep(Self.options, defaultPattern: nil).query
-        includesTimes = arguments.flag("timestamps")
+        let grep = try arguments.grep(GrepOption.Role.allCases, defaultPattern: nil)
+        (query, includesTimes) = (grep.query, grep.includesTimes)
         if arguments.text("order") == "newest" { query.order = .newestFirst }
         if arguments.text("order") == "oldest" { query.order = .oldestFirst }
         query.keyPrefix = try arguments.keyBytes("prefix")

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 
 extension MCPTool {
     static let write = MCPTool(
@@ -49,7 +50,7 @@ extension MCPTool {
             MCPParameter("version", "Delete the key only if it still has this version."),
             MCPParameter(
                 "prefix", "Delete the keys that begin with this text. End a folder with /."),
-        ] + MCPParameter.filters + MCPParameter.ages, output: .covered(["deleted": .integer]),
+        ] + MCPParameter.grep([.content, .age]), output: .covered(["deleted": .integer]),
         makeRun: { arguments throws(Failure) in
             guard (arguments.text("key") == nil) != (arguments.text("prefix") == nil) else {
                 throw .badArgument("exactly one of key and prefix is required")

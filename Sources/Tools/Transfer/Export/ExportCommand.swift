@@ -56,7 +56,7 @@ private struct ExportRun {
         console = invocation.console
         self.output = output
         self.reader = reader
-        writesDocuments = invocation.values.toggle("documents")
+        writesDocuments = invocation.values[.documents]
         progress = TransferProgress(
             "keys", isTerminal: console.errors.isTerminal,
             start: CurrentProcess.monotonicNanoseconds)

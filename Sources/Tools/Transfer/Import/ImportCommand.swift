@@ -60,14 +60,14 @@ private struct Importer {
         let file = size > 0 ? try hash(size: size) : nil
         interruption.install(on: invocation.console)
         let retries = RetryPolicy(
-            limit: invocation.values.duration("retry-for"), isStopped: interruption.test)
+            limit: invocation.values[.retryFor], isStopped: interruption.test)
         let identity = makeIdentity(of: file)
         let stem = Array(identity.prefix(Self.stemLength))
         let sender = BatchSender(
             client: client, nodes: nodes.map(\.address), template: options.emptyBatch(stem: stem),
             retries: retries)
         let report = ImportReport(
-            name: input.name, size: size, isJSON: invocation.values.toggle("json"),
+            name: input.name, size: size, isJSON: invocation.values[.json],
             console: invocation.console)
         let run = ImportRun(options, sender: sender, report: report)
         let evictions = await EvictionCheck(client, invocation.console)
@@ -151,9 +151,9 @@ private struct Importer {
         let work = ImportJob(
             name: String(input.name.unicodeScalars.suffix(60)), size: file.size,
             fingerprint: options.fingerprint(content: identity),
-            partSize: invocation.values.byteCount("part-size"))
+            partSize: invocation.values[.partSize])
         let job = try await jobs.open(
-            work, restarts: invocation.values.toggle("restart"), report: run.report)
+            work, restarts: invocation.values[.restart], report: run.report)
         let worker = ImportWorker(
             job, file: file, run: run, jobs: jobs, hostName: invocation.console.hostName)
         func noteStop() {

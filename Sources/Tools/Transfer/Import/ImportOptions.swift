@@ -4,6 +4,8 @@ import GrepvineTransport
 
 /// The flags of `import` that determine what is stored.
 struct ImportOptions: Sendable {
+    enum Format: String, CaseIterable, SettingValue { case json, lines }
+
     let prefix: [UInt8]
     /// The name of the member that holds each document's key; nil if keys are generated.
     let keyField: [UInt8]?
@@ -13,12 +15,12 @@ struct ImportOptions: Sendable {
     let maxLineSize: Int
 
     init(_ values: ResolvedSettings) {
-        prefix = values.rawValue("prefix")?.bytes ?? []
-        keyField = values.rawValue("key")?.bytes
-        isText = values.text("format") == "lines"
-        timeToLive = values.optionalDuration("ttl")
-        consistency = values.consistency("consistency")
-        maxLineSize = values.byteCount("max-line-size")
+        prefix = values[.addedPrefix].bytes
+        keyField = values[.keyField]?.bytes
+        isText = values[.format] == .lines
+        timeToLive = values[.importTTL]
+        consistency = values[.consistency]
+        maxLineSize = values[.maxLineSize]
     }
 
     /// Returns the identity of the import of a file: a digest of its content and of these options.

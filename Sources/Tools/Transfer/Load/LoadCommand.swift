@@ -16,8 +16,8 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let walk = DocumentWalk(
-            invocation.arguments.map(\.bytes), maxFileSize: values.byteCount("max-value-size"))
-        return try await invocation.cluster.allowingValueSize(values.byteCount("max-value-size"))
+            invocation.arguments.map(\.bytes), maxFileSize: values[.maxValueSize])
+        return try await invocation.cluster.allowingValueSize(values[.maxValueSize])
             .use {
                 await LoadRun(invocation, walk).run($0)
             }
@@ -50,11 +50,11 @@ struct LoadRun {
         self.walk = walk
         console = invocation.console
         naming = PathToKeyMapping(
-            prefix: values.rawValue("prefix") ?? "", strip: values.rawValue("strip") ?? "")
-        maxDocuments = values.integer("concurrency")
-        level = values.consistency("consistency")
-        maxValueSize = values.byteCount("max-value-size")
-        isJSON = values.toggle("json")
+            prefix: values[.addedPrefix], strip: values[.strip])
+        maxDocuments = values[.concurrency]
+        level = values[.consistency]
+        maxValueSize = values[.maxValueSize]
+        isJSON = values[.json]
         cluster = invocation.cluster
     }
 

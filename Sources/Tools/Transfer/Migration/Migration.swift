@@ -20,7 +20,7 @@ struct Migration {
             let nodes = try await client.topology().members.map(\.address)
             interruption.install(on: invocation.console)
             let survey = try await survey()
-            if !invocation.values.toggle("overwrite") {
+            if !invocation.values[.migrationOverwrite] {
                 for database in survey.databases where database < DatabaseKeyPrefix.count {
                     try await requireNoKeys(in: database, client)
                 }
@@ -28,7 +28,7 @@ struct Migration {
             let writer = MigrationWriter(options: options, mode: await mode(client, nodes))
             let evictions = await EvictionCheck(client, invocation.console)
             var report = await copy(survey, with: writer)
-            if !invocation.values.toggle("dry-run"), let problem = await evictions.problem() {
+            if !invocation.values[.migrationDryRun], let problem = await evictions.problem() {
                 report.add(problem: problem)
             }
             return report.finish()
@@ -55,10 +55,10 @@ struct Migration {
 
     private func mode(_ client: Client, _ nodes: [Address]) async -> MigrationWriter.Mode {
         let values = invocation.values
-        guard values.toggle("dry-run") else {
+        guard values[.migrationDryRun] else {
             return .write(
-                RestoreWriter(client: client, level: values.consistency("consistency")),
-                RetryPolicy(limit: values.duration("retry-for"), isStopped: interruption.test))
+                RestoreWriter(client: client, level: values[.consistency]),
+                RetryPolicy(limit: values[.retryFor], isStopped: interruption.test))
         }
         for node in nodes {
             let setting = try? await client.settings(of: node).first { $0.name == "max.valueSize" }

@@ -4,9 +4,10 @@ import GrepvineTransport
 /// The settings of `import --from`: how to reach the source, and which keys to copy.
 struct MigrationOptions: Sendable {
     /// The flags of `import` that apply only to a file.
-    private static let fileFlags = [
-        "format", "key", "ttl", "restart", "max-line-size", "part-size",
+    private static let fileFlags: [Setting] = [
+        .format, .keyField, .importTTL, .restart, .maxLineSize, .partSize,
     ]
+    private static let noSource = CommandError("`import` needs a FILE or --from URL")
 
     let address: Address
     let tls: TLSContext?
@@ -24,33 +25,32 @@ struct MigrationOptions: Sendable {
 
     /// Returns whether the source is a server rather than a file. Throws if the flags mix the two.
     static func isRequested(by invocation: Invocation) throws(CommandError) -> Bool {
-        func explicit(_ flags: [String]) -> String? {
-            flags.first { if case .flag? = invocation.values[$0]?.origin { true } else { false } }
+        func explicit(_ flags: [Setting]) -> String? {
+            flags.first(where: invocation.values.isExplicit)?.flag
         }
         guard let file = invocation.arguments.first else {
-            guard invocation.values["from"] != nil else {
-                throw CommandError("`import` needs a FILE or --from URL")
-            }
+            guard invocation.values.isSet(.from) else { throw noSource }
             guard let flag = explicit(fileFlags) else { return true }
             throw CommandError("--\(flag) cannot be used with --from")
         }
         if RedisURL.schemes.keys.contains(where: file.hasPrefix) {
             throw CommandError("to copy a server, give its URL with --from")
         }
-        guard let flag = explicit(Setting.migration.map(\.flag)) else { return false }
+        guard let flag = explicit(Setting.migrationFlags) else { return false }
         throw CommandError("--\(flag) cannot be used with a FILE")
     }
 
     init(_ values: ResolvedSettings, _ console: Console) throws(CommandError) {
-        let url = try RedisURL(values.text("from"))
+        guard let source = values[.from] else { throw Self.noSource }
+        let url = try RedisURL(source)
         (address, database) = (url.address, url.database)
         tls = try Self.tls(url, values)
         login = try Self.login(url, values, console)
-        timeout = values.duration("from-timeout")
-        pattern = values.rawValue("match")?.bytes
-        prefix = values.rawValue("prefix")?.bytes ?? []
-        rate = values.optionalInteger("rate")
-        maxKeySize = values.byteCount("max-key-size")
+        timeout = values[.fromTimeout]
+        pattern = values[.match]?.bytes
+        prefix = values[.addedPrefix].bytes
+        rate = values[.rate]
+        maxKeySize = values[.maxKeySize]
     }
 
     /// The maximum number of keys that are read at once. With a rate, a tenth of a second's worth.
@@ -67,9 +67,9 @@ struct MigrationOptions: Sendable {
     private static func login(
         _ url: RedisURL, _ values: ResolvedSettings, _ console: Console
     ) throws(CommandError) -> [[UInt8]] {
-        var passwords = [url.password, values.rawValue("from-password")?.bytes].compactMap(\.self)
-        if values["from-password-file"] != nil {
-            let line = try CredentialLoader.read("from-password-file", values, console)
+        var passwords = [url.password, values[.fromPassword]?.bytes].compactMap(\.self)
+        if values.isSet(.fromPasswordFile) {
+            let line = try CredentialLoader.read(.fromPasswordFile, values, console)
             passwords.append(Array(line.utf8))
         }
         guard passwords.count < 2 else {
@@ -90,16 +90,16 @@ struct MigrationOptions: Sendable {
         -> TLSContext?
     {
         guard url.usesTLS else {
-            let given = ["from-ca", "from-cert", "from-key"].first { values[$0] != nil }
+            let given = [Setting.fromCA, .fromCert, .fromKey].first(where: values.isSet)?.flag
             if let given { throw CommandError("--\(given) needs a rediss:// URL") }
             return nil
         }
-        guard let ca = values.optionalText("from-ca") else {
+        guard let ca = values[.fromCA] else {
             throw CommandError("a rediss:// URL needs --from-ca")
         }
         let files = TLSConfiguration(
-            caFile: ca, certificateFile: values.optionalText("from-cert"),
-            keyFile: values.optionalText("from-key"))
+            caFile: ca, certificateFile: values[.fromCert],
+            keyFile: values[.fromKey])
         do { return try TLSContext(files) } catch { throw CommandError("\(error)") }
     }
 }

@@ -16,7 +16,7 @@ struct MigrationReport {
     /// - Parameter total: The expected number of keys; nil if it is unknown.
     init(_ invocation: Invocation, total: Int?) {
         console = invocation.console
-        (isJSON, isDryRun) = (invocation.values.toggle("json"), invocation.values.toggle("dry-run"))
+        (isJSON, isDryRun) = (invocation.values[.json], invocation.values[.migrationDryRun])
         progress = TransferProgress(
             "keys", total: total, isTerminal: console.errors.isTerminal, start: start)
     }

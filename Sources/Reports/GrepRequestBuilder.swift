@@ -1,14 +1,16 @@
 package import GrepvineDistCore
 package import GrepvineJSON
 
-/// A grep request under construction from a pattern and a sequence of options. The Redis and HTTP
+/// A grep request under construction from a pattern and a sequence of options. All
 /// front ends share it.
 package struct GrepRequestBuilder {
     package var query = GrepQuery("")
     package var timeout: Duration?
     package var includesTimes = false
     private let hasPattern: Bool
-    private var seenOptions: [String] = []
+    private var seenOptions: [GrepOption] = []
+
+    package init() { hasPattern = false }
 
     package init(pattern: [UInt8]?) throws(GrepOptionError) {
         hasPattern = pattern != nil
@@ -16,7 +18,11 @@ package struct GrepRequestBuilder {
     }
 
     /// Applies an option given as raw bytes. `value` is nil for a flag without a value.
-    package mutating func set(_ option: GrepOption, _ value: [UInt8]?) throws(GrepOptionError) {
+    ///
+    /// - Parameter max: The `GrepOption.Spelling.max` of the front end.
+    package mutating func set(_ option: GrepOption, _ value: [UInt8]?, max: Int? = nil)
+        throws(GrepOptionError)
+    {
         try markSeen(option)
         switch option.kind {
         case .flag(let set):
@@ -31,17 +37,21 @@ package struct GrepRequestBuilder {
             guard let number = Int(String(decoding: value ?? [], as: UTF8.self)) else {
                 throw GrepOptionError("\(option.name) must be an integer")
             }
-            try setNumber(option, number, range, set)
+            try setNumber(option, number, range.lowerBound...(max ?? range.upperBound), set)
         case .bytes(let set): try setBytes(option, value ?? [], set)
         case .keyVersion(let set):
             guard let seen = GrepQuery.KeyVersion(value ?? []) else {
                 throw GrepOptionError(
-                    "\(option.name) must be a key and a version as returned by Grepvine")
+                    "\(option.name) must be a key and a version as returned by Grepvine",
+                    expected: "KEY=VERSION, with the version exactly as grepvine printed it")
             }
             set(&query, seen)
-        case .text(let maxLength, let set):
-            let text = try Self.text(value ?? [], option.name, maxLength: maxLength)
-            try set(&query, text)
+        case .text(_, let maxLength, let set):
+            let text = try Self.text(value ?? [], option.name, maxLength: max ?? maxLength)
+            do { try set(&query, text) } catch {
+                guard let expected = error.expected else { throw error }
+                throw GrepOptionError("\(option.name) \(error.message)", expected: expected)
+            }
         }
     }
 
@@ -67,13 +77,12 @@ package struct GrepRequestBuilder {
     /// Returns the request after checking that it has no mutually exclusive options. The prefix
     /// of a request with `db` becomes a prefix of stored keys.
     package func validated() throws(GrepOptionError) -> GrepRequestBuilder {
-        let exclusive = [
-            ("count", "files"), ("count", "unreadable"), ("context", "before"),
-            ("context", "after"), ("sort", "sortr"), ("total", "countby"),
+        let exclusive: [(GrepOption, GrepOption)] = [
+            (.count, .files), (.count, .unreadable), (.context, .before), (.context, .after),
+            (.sort, .sortReverse), (.total, .countBy),
         ]
-        for (one, other) in exclusive
-        where seenOptions.contains(one) && seenOptions.contains(other) {
-            throw GrepOptionError("\(one) and \(other) are mutually exclusive")
+        for (one, other) in exclusive where has(one) && has(other) {
+            throw GrepOptionError("\(one.name) and \(other.name) are mutually exclusive")
         }
         if let problem = query.targetProblem { throw GrepOptionError(problem) }
         guard hasPattern || testsContent || query.grouping != nil else {
@@ -103,18 +112,16 @@ package struct GrepRequestBuilder {
     }
 
     /// Whether the request selects documents by a pattern or a JSON path.
-    package var testsContent: Bool {
-        !query.pattern.isEmpty || ["jsonpath", "and", "not"].contains(where: has)
-    }
+    package var testsContent: Bool { !query.pattern.isEmpty || query.filter.examinesContent }
 
-    /// Returns whether the request has the option with this name.
-    package func has(_ name: String) -> Bool { seenOptions.contains(name) }
+    /// Returns whether the request has the option.
+    package func has(_ option: GrepOption) -> Bool { seenOptions.contains { $0 === option } }
 
     private mutating func markSeen(_ option: GrepOption) throws(GrepOptionError) {
-        guard option.isRepeatable || !seenOptions.contains(option.name) else {
+        guard option.isRepeatable || !has(option) else {
             throw GrepOptionError("\(option.name) is specified more than once")
         }
-        seenOptions.append(option.name)
+        seenOptions.append(option)
     }
 
     private mutating func setNumber(
@@ -164,6 +171,10 @@ package struct GrepRequestBuilder {
 /// An invalid pattern argument or option in a grep request.
 package struct GrepOptionError: Error, Equatable {
     package let message: String
+    /// The valid values, if a value could not be parsed.
+    package let expected: String?
 
-    package init(_ message: String) { self.message = message }
+    package init(_ message: String, expected: String? = nil) {
+        (self.message, self.expected) = (message, expected)
+    }
 }

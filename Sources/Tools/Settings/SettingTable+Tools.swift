@@ -1,0 +1,104 @@
+import GrepvineDistCore
+
+/// The flags of `load`, `import`, `export` and `bench`.
+extension Setting {
+    package static let loadFlags: [Setting] = [
+        addedPrefix, strip, concurrency, maxValueSize,
+    ]
+
+    package static let addedPrefix = Flag<RawArgument>(
+        flag: "prefix", .raw("TEXT"), default: .text(""), .load, for: ["load", "import"],
+        "Prefix to prepend to every key.")
+    static let strip = Flag<RawArgument>(
+        flag: "strip", .raw("TEXT"), default: .text(""), .load, for: ["load"],
+        "Prefix to remove from each path when forming its key.")
+    static let concurrency = Flag<Int>(
+        flag: "concurrency", .integer(1...4096), default: .text("64"), .load, for: ["load"],
+        "Maximum number of documents in flight.")
+    package static let maxValueSize = Flag<Int>(
+        key: "max.valueSize", .bytes(1...Record.maxValueSize),
+        default: .text(ByteSizeFormat.text(Record.defaultMaxValueSize)), .limits,
+        for: ["serve", "dev", "config show", "load"],
+        "Maximum size of a string or of one element of a collection, up to 16m.")
+
+    package static let importAndExportFlags: [Setting] = [
+        format, keyField, importTTL, restart, retryFor, maxLineSize, partSize, documents,
+    ]
+
+    static let format = Flag<ImportOptions.Format>(
+        flag: "format", .choice(of: ImportOptions.Format.self), default: .text("json"), .load,
+        for: ["import"], "json reads NDJSON or a JSON array; lines stores each line as text.")
+    package static let keyField = Flag<RawArgument?>(
+        flag: "key", .text("FIELD"), .load, for: ["import"],
+        "Member that holds each key, such as id or user.id. Default: keys are generated.")
+    package static let importTTL = Flag<Duration?>(
+        flag: "ttl", .duration(.milliseconds(1)...DurationFormat.maxDuration), .load,
+        for: ["import"],
+        "Time until each document expires. Default: as exported, or by its prefix rule.")
+    package static let restart = Flag<Bool>(
+        flag: "restart", .toggle, .load, for: ["import"],
+        "Cancel an unfinished import of this file and start from its first line.")
+    static let retryFor = Flag<Duration>(
+        flag: "retry-for", .duration(.zero...(.seconds(86_400))), default: .text("60s"), .load,
+        for: ["import"], "How long to retry a request while the cluster is unavailable.")
+    static let maxLineSize = Flag<Int>(
+        flag: "max-line-size", .bytes(1...(4 << 30)), default: .text("64m"), .load, for: ["import"],
+        "Longer lines are rejected without being held in memory.")
+    static let partSize = Flag<Int>(
+        flag: "part-size", .bytes((1 << 10)...(1 << 40)), default: .text("16m"), .load,
+        for: ["import"], "Size of the parts that importers claim; there are at most 256.")
+    static let documents = Flag<Bool>(
+        flag: "documents", .toggle, .output, for: ["export"],
+        "Write only the values, one JSON object per line, without keys and expiry times.")
+
+    package static let benchFlags: [Setting] = [
+        mode, test, clients, benchKeys, benchPrefix, size, seconds, rounds, benchRate,
+        benchPatterns, seed, skipLoad, keepKeys,
+    ]
+
+    package static let mode = Flag<String>(
+        flag: "mode", .choice(["proxy", "direct", "both"]), default: .text("both"), .load,
+        for: ["bench"],
+        "How requests are routed: proxy sends all through one node, direct sends each to the "
+            + "key's replicas.")
+    static let test = Flag<[BenchOperation]>(
+        flag: "test", .list(.choice(of: BenchOperation.self)), default: .text("get,set"), .load,
+        for: ["bench"],
+        "Commands to run in the benchmark: get, set or incr, which increments "
+            + "the keys counter:0, counter:1 and so on.")
+    package static let clients = Flag<Int>(
+        flag: "clients", .integer(1...10_000), default: .text("50"), .load, for: ["bench"],
+        "Number of concurrent requests.")
+    package static let benchKeys = Flag<Int>(
+        flag: "keys", .integer(1...100_000_000), default: .text("1000000"), .load, for: ["bench"],
+        "Number of keys, loaded first and then picked uniformly at random.")
+    package static let benchPrefix = Flag<String>(
+        flag: "prefix", .text("TEXT"), default: .text(""), .load, for: ["bench"],
+        "Prefix of every key, for a user who is restricted to one.")
+    static let size = Flag<Int>(
+        flag: "size", .integer(1...(1 << 20)), default: .text("64"), .load, for: ["bench"],
+        "Size of each value, in bytes.")
+    package static let seconds = Flag<Int>(
+        flag: "seconds", .integer(1...3600), default: .text("2"), .load, for: ["bench"],
+        "Duration of one benchmark round, in seconds.")
+    static let rounds = Flag<Int>(
+        flag: "rounds", .integer(1...100), default: .text("5"), .load, for: ["bench"],
+        "Number of benchmark rounds; the median is reported.")
+    static let benchRate = Flag<Int?>(
+        flag: "rate", .integer(1...100_000_000), .load, for: ["bench"],
+        "Schedule this many requests per second, and"
+            + " measure latency from each scheduled send time. Default: no rate limit.")
+    package static let benchPatterns = Flag<[String]>(
+        flag: "grep", .repeated(.text("PATTERN")), .load, for: ["bench"],
+        "Benchmark grep with this pattern on the cluster's existing data, one query"
+            + " at a time. May be given several times.")
+    static let seed = Flag<Int>(
+        flag: "seed", .integer(0...Int.max), default: .text("1"), .load, for: ["bench"],
+        "Seed for the random choice of keys.")
+    static let skipLoad = Flag<Bool>(
+        flag: "skip-load", .toggle, .load, for: ["bench"],
+        "Skip the load phase and use the keys of an earlier run with --keep-keys.")
+    static let keepKeys = Flag<Bool>(
+        flag: "keep-keys", .toggle, .load, for: ["bench"],
+        "Do not delete the benchmark's keys at the end.")
+}
