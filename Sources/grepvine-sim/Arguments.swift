@@ -14,6 +14,7 @@ struct Arguments: Sendable {
                grepvine-sim explore [--seeds A..B | --replay] [--jobs N] [--help]
                grepvine-sim membership EXPERIMENT [--nodes N,…] [--seeds A..B] [--jobs N]
                grepvine-sim reconcile [--entries N] [--differences N,…]
+        Unstable: the flags and output of this tool for testing may change in any release.
         """
 
     private(set) var seeds: ClosedRange<UInt64> = 1...200

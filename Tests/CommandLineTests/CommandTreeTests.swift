@@ -111,6 +111,20 @@ struct CommandTreeTests {
         #expect(asked.output == bare.output)
     }
 
+    @Test("the overview names every command on one screen, and tools for testing are unstable")
+    func oneScreen() async {
+        let lines = HelpPage.overview.split(separator: "\n", omittingEmptySubsequences: false)
+        #expect(lines.count <= 24 && lines.allSatisfy { $0.count <= 80 })
+        let words = Set(lines.flatMap { $0.split(separator: " ") })
+        let all = await ToolRun(["--help-all"]).output
+        for command in Command.all {
+            let word = command.name.prefix { $0 != " " }
+            #expect(words.contains(word) && all.contains(command.summary), "\(command.name)")
+            let isUnstable = HelpPage.page(for: command).contains("Unstable:")
+            #expect(isUnstable == ["bench", "chaos"].contains(word), "\(command.name)")
+        }
+    }
+
     @Test("the version command names the commit and the formats, as text or JSON")
     func version() async {
         let commit = buildCommit()

@@ -2,22 +2,45 @@ import GrepvineTools
 
 /// All subcommands, in the order in which help lists them.
 extension Command {
-    static let all: [Command] = [
-        .serve, .dev, .load, .importDocuments, .export,
-        .grep, .watch, .keys, .stats, .top,
-        .get, .set, .del, .ttl, .expire, .lock, .mcp, .status, .ready,
-        .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
-        .jobs, .jobsList, .jobsShow, .jobsCancel, .jobsWait, .compact,
-        .explain, .inspect, .backupCreate, .backupVerify, .backupList, .restore, .repair,
-        .awaitSync, .configShow, .configCheck, .configList, .configSet, .ruleSet, .ruleList,
-        .ruleShow,
-        .ruleDelete, .certsCreate, .certsClient, .certsRenew,
-        .userAdd, .userList, .userRemove, .tokenCreate, .tokenList, .tokenRevoke, .keyringGenerate,
-        .keyringList,
-        .keyringAdd, .keyringUse,
-        .keyringRemove, .chaosSet, .chaosPartition, .chaosShow, .chaosHeal, .bench, .man,
-        .completion, .version,
+    static let all: [Command] = everyday + groups.flatMap(\.commands)
+
+    static let everyday: [Command] = [
+        .dev, .serve, .get, .set, .del, .keys, .grep, .importDocuments, .status,
     ]
+
+    static let groups: [(title: String, commands: [Command])] = [
+        ("Data", data), ("Cluster", cluster), ("Maintenance", maintenance), ("Security", security),
+        ("Other", [.man, .completion, .version]), ("Testing (unstable)", testing),
+    ]
+
+    private static let data: [Command] = [
+        .load, .export, .watch, .stats, .top, .ttl, .expire, .lock, .ruleSet, .ruleList, .ruleShow,
+        .ruleDelete, .mcp,
+    ]
+    private static let cluster: [Command] = [
+        .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
+        .ready, .explain, .configShow, .configCheck, .configList, .configSet,
+    ]
+    private static let maintenance: [Command] = [
+        .backupCreate, .backupVerify, .backupList, .restore, .jobs, .jobsList, .jobsShow,
+        .jobsCancel, .jobsWait, .compact, .repair, .awaitSync, .inspect,
+    ]
+    private static let security: [Command] = [
+        .certsCreate, .certsClient, .certsRenew, .userAdd, .userList, .userRemove, .tokenCreate,
+        .tokenList, .tokenRevoke, .keyringGenerate, .keyringList, .keyringAdd, .keyringUse,
+        .keyringRemove,
+    ]
+    private static let testing: [Command] = [
+        .bench, .chaosSet, .chaosPartition, .chaosShow, .chaosHeal,
+    ]
+
+    /// The paragraph that marks a tool for testing; empty for other commands.
+    var stabilityNote: [String] {
+        guard Self.testing.contains(where: { $0.name == name }) else { return [] }
+        return [
+            "Unstable: the flags and output of this tool for testing may change in any release."
+        ]
+    }
 
     var settings: [Setting] { Setting.accepted(by: name) }
 

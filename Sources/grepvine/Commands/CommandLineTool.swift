@@ -35,6 +35,10 @@ enum CommandLineTool {
         if first == "help" || first == "--help" || first == "-h" {
             return try help(Array(arguments.dropFirst()), on: console)
         }
+        if first == "--help-all" {
+            console.output.write(HelpPage.allCommands)
+            return .success
+        }
         if first == "--version" || first == "-V" {
             return try await dispatch(["version"] + arguments.dropFirst(), on: console)
         }

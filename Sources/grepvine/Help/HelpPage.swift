@@ -4,13 +4,34 @@ import GrepvineTools
 enum HelpPage {
     private static let width = 100
 
+    /// The page of `grepvine --help`, which fits 24 lines of 80 columns.
     static var overview: String {
+        let groups = Command.groups.map { title, commands in
+            var words: [Substring] = []
+            for word in commands.map({ $0.name.prefix { $0 != " " } }) where word != words.last {
+                words.append(word)
+            }
+            return TextLayout.padded(title + ":", 21) + words.joined(separator: " ")
+        }
+        return """
+            grepvine: a peer-to-peer cache for keys and documents that you can grep.
+
+            Usage: grepvine COMMAND [FLAGS] [ARGUMENTS]
+
+            \(list(Command.everyday))
+
+            \(groups.joined(separator: "\n"))
+
+            `grepvine help COMMAND` explains a command; `grepvine --help-all` lists all.
+
+            """
+    }
+
+    /// The page of `grepvine --help-all`.
+    static var allCommands: String {
         """
-        grepvine: a leaderless peer-to-peer cache for keys and documents that you can grep.
-
-        Usage: grepvine COMMAND [FLAGS] [ARGUMENTS]
-
-        \(list(Command.all))
+        \(group(Command.everyday))
+        \(Command.groups.map { "\($0.title):\n\(list($0.commands))" }.joined(separator: "\n\n"))
 
         Run `grepvine help COMMAND` for details. Settings are read from flags, GREPVINE_*
         environment variables and the --config file, in that order of precedence.
@@ -23,6 +44,7 @@ enum HelpPage {
     /// Returns the help page of a command group such as `backup`.
     static func group(_ commands: [Command]) -> String {
         "Usage: grepvine COMMAND [FLAGS] [ARGUMENTS]\n\n" + list(commands) + "\n"
+            + commands.prefix(1).flatMap(\.stabilityNote).map { "\n\($0)\n" }.joined()
     }
 
     private static func list(_ commands: [Command]) -> String {
@@ -36,7 +58,7 @@ enum HelpPage {
     static func page(for command: Command, showsAllFlags: Bool = false) -> String {
         var text = "Usage: grepvine \(command.name) [FLAGS] \(command.arguments)".trimmed + "\n\n"
         text += wrapped(command.summary, indent: 0) + "\n"
-        for paragraph in command.details {
+        for paragraph in command.stabilityNote + command.details {
             text += "\n" + wrapped(paragraph, indent: 0) + "\n"
         }
         if !command.subcommands.isEmpty {

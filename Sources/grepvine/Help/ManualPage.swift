@@ -41,7 +41,9 @@ enum ManualPage {
     private static func entry(_ command: Command) -> String {
         var text = ".SS grepvine \(escaped("\(command.name) \(command.arguments)".trimmed))\n"
         text += paragraph(command.summary)
-        for detail in command.details { text += ".PP\n" + paragraph(detail) }
+        for detail in command.stabilityNote + command.details {
+            text += ".PP\n" + paragraph(detail)
+        }
         for example in command.examples {
             text += ".TP\n.B grepvine \(escaped(example.line))\n" + paragraph(example.explanation)
         }

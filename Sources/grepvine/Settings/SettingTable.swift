@@ -156,8 +156,8 @@ extension Setting {
         Setting(
             key: "enableChaos", .toggle, to: \.node.allowsChaos, .node,
             for: ["serve", "dev", "config show"],
-            "For tests: allow `grepvine chaos` to drop, delay and block this node's internode "
-                + "traffic. Anyone who can reach the port can then do so."),
+            "Unstable, for tests: allow `grepvine chaos` to drop, delay and block this node's "
+                + "internode traffic. Anyone who can reach the port can then do so."),
     ]
 
     static let nodeName = Setting(

@@ -6,7 +6,7 @@ import GrepvineTransport
 extension Command {
     package static let importDocuments = Command(
         "import", arguments: "[FILE]", arity: 0...1,
-        summary: "Store the lines of a JSON or text file, or copy a Redis or Valkey server.",
+        summary: "Store JSON or text lines, or copy a Redis server.",
         details: [
             "Each line is a JSON object, or a record that `grepvine export` wrote. FILE may be"
                 + " a JSON array instead, or any text with --format lines. It may be"
