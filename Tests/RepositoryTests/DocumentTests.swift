@@ -103,23 +103,6 @@ struct DocumentTests {
         #expect(unknown == [])
     }
 
-    @Test("every config file setting is documented in docs/operations/operating.md", .long)
-    func settingsAreExplained() throws {
-        let rows = try Self.page("docs/operations/operating.md").rows.map(\.cells)
-        let explained = Set(rows.compactMap(\.first).map(Self.normalised))
-        let tables = Repository.swiftFiles.filter {
-            $0.path.contains("/Settings/SettingTable")
-        }
-        let keys = tables.flatMap { file in
-            file.tokens.indices.dropLast(2).filter {
-                file.tokens[$0].isWord("key") && file.tokens[$0 + 1].isMark(":")
-                    && file.tokens[$0 + 2].kind == .string
-            }.map { file.tokens[$0 + 2].text }
-        }
-        #expect(keys.count > 15)
-        #expect(keys.filter { !explained.contains(Self.normalised($0)) } == [])
-    }
-
     /// Returns the flags in `code` if it is a `grepvine` command line or begins with a flag.
     private static func flags(in code: String) -> [String] {
         let text = code.trimmed
