@@ -84,10 +84,14 @@ struct RipgrepParityTests {
     ) throws {
         let corpus = ParityCorpus.shared
         let request = try Self.request(words, isNamed: !paths.isEmpty)
-        var (matcher, printer) = (try LineMatcher(request.query), GrepPrinter(request.style))
         let theirs = try ChildProcessStream(
             try #require(Ripgrep.path), Self.theirs + folders.map { "-g!\($0)" } + words + paths,
             in: corpus.folder)
+        guard var matcher = try? LineMatcher(request.query) else {
+            #expect(try theirs.finish().code == 2, "ripgrep accepts \(words)")
+            return
+        }
+        var printer = GrepPrinter(request.style)
         for path in paths.isEmpty ? try corpus.files(at: "") : paths
         where !path.split(separator: "/").contains(where: { folders.contains(String($0)) }) {
             let text = [UInt8](try Data(contentsOf: corpus.folder.appendingPathComponent(path)))
