@@ -37,7 +37,8 @@ package struct GrepCursor: Equatable {
 
     /// Decodes a client's cursor. Throws unless this cluster issued it for the same query.
     init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(Failure) {
-        guard text.utf8.count <= GrepQuery.maxCursorLength, let body = Self.seal(of: cluster).body(of: text)
+        guard text.utf8.count <= GrepQuery.maxCursorLength,
+            let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
         var reader = ByteReader(body)
         guard reader.readUInt8() == Self.format, let fingerprint = reader.readUInt64(),

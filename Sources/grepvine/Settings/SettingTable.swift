@@ -21,7 +21,7 @@ extension Setting {
     private static let serveCommands = ["serve", "config show"]
     private static let nodes = ["serve", "dev", "config show"]
 
-    static let serve: [Setting] = [
+    private static let serve: [Setting] = [
         nodeName, listen, port, respPort, httpPort, advertise,
         Setting(
             key: "resp.mode", .choice(of: NodeConfiguration.RESPMode.self), to: \.node.respMode,
