@@ -147,7 +147,8 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
         #expect(written { $0.appendBulk("grüße") } == "$7\r\ngrüße\r\n")
         #expect(written { $0.appendBulk([UInt8]()) } == "$0\r\n\r\n")
         #expect(written { $0.appendArrayHeader(12) } == "*12\r\n")
-        #expect(written { $0.appendCommand("GET", "k") } == "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n")
+        let command = ["GET", "k"].map { Array($0.utf8) }
+        #expect(written { $0.appendCommand(command) } == "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n")
     }
 
     @Test("RESP3 types fall back to their RESP2 equivalents")

@@ -107,7 +107,7 @@ import Testing
         }
     }
 
-    @Test("a frame built in place or from two parts equals one encoded in one call")
+    @Test("a frame built in place equals one encoded in one call")
     func parts() {
         let whole = FrameEncoder.encode(Self.header, body: [1, 2, 3, 4])
         var buffer = IOBuffer()
@@ -116,10 +116,5 @@ import Testing
         buffer.append([1, 2, 3, 4])
         buffer.endFrame(mark, Self.header)
         #expect(buffer.bytes == [9, 9] + whole)
-        var joined = IOBuffer()
-        [UInt8]([1, 2]).withUnsafeBytes { first in
-            [UInt8]([3, 4]).withUnsafeBytes { joined.appendFrame(Self.header, body: first, $0) }
-        }
-        #expect(joined.bytes == whole)
     }
 }

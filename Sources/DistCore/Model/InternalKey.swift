@@ -98,10 +98,6 @@ extension Key {
     }
 
     /// Explains why a client may not use these bytes as a key; nil if it may.
-    package static func validationError(_ key: UnsafeRawBufferPointer) -> String? {
-        unsafe isValid(key) ? nil : validationError(Array(key))
-    }
-
     package static func validationError(_ key: [UInt8]) -> String? {
         guard !isValid(key) else { return nil }
         return InternalKey.contains(key)

@@ -56,12 +56,6 @@ extension Record {
         UInt64(bitPattern: max(1, expiry.milliseconds))
     }
 
-    private static func write(_ word: UInt64, at offset: Int, of record: inout [UInt8]) {
-        for index in 0..<8 {
-            record[offset + index] = UInt8(truncatingIfNeeded: word >> (index * 8))
-        }
-    }
-
     /// Decodes a record that occupies all of `bytes`. Returns nil if any field is invalid. The
     /// checksum is not verified, because the enclosing frame has its own.
     ///

@@ -6,7 +6,6 @@ package import GrepvineStorage
 /// Shorthands for the runtime and the front ends.
 extension Node {
     package var id: NodeID { context.id }
-    package var bootEpoch: UInt64 { context.bootEpoch }
 
     package var configuration: NodeConfiguration { context.configuration }
 

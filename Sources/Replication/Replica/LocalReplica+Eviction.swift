@@ -5,12 +5,6 @@ package import GrepvineStorage
 /// notifies the others (rule E1). Following a notice is always safe, because a replica remembers
 /// the versions that it has evicted.
 extension LocalReplica {
-    /// Whether a write may be rejected as no newer than an evicted record. That remains possible
-    /// after eviction was switched off.
-    func isAffectedByEviction(_ context: borrowing NodeContext) -> Bool {
-        context.limits.eviction != .noeviction || store.hasEvicted
-    }
-
     /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
     /// owner.
     package mutating func sendEvictionNotices(_ context: inout NodeContext) {

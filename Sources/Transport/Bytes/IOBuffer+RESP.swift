@@ -110,11 +110,6 @@ extension IOBuffer {
         for argument in arguments { appendBulk(argument) }
     }
 
-    package mutating func appendCommand(_ arguments: String...) {
-        appendArrayHeader(arguments.count)
-        for argument in arguments { appendBulk(argument) }
-    }
-
     private mutating func appendTypeHeader(_ type: UInt8, _ number: Int64) {
         let start = writer(reserving: 24)
         start[0] = type

@@ -32,18 +32,6 @@ extension IOBuffer {
         body.withUnsafeBytes { appendFrame(header, body: $0) }
     }
 
-    /// Appends a frame whose body is `first` followed by `second`, without an intermediate copy.
-    package mutating func appendFrame(
-        _ header: FrameHeader, body first: UnsafeRawBufferPointer,
-        _ second: UnsafeRawBufferPointer
-    ) {
-        reserve(FrameHeader.size + first.count + second.count)
-        let start = beginFrame()
-        append(first)
-        append(second)
-        endFrame(start, header)
-    }
-
     /// Appends a frame, compressing the body if that makes it smaller.
     package mutating func appendFrame(
         _ header: FrameHeader, body: UnsafeRawBufferPointer, compressor: BodyCompressor

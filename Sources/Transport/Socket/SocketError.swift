@@ -4,7 +4,7 @@ import CPOSIX
 package struct SocketError: Error, Hashable, Sendable {
     /// The kind of call that failed.
     package enum Operation: String, Hashable, Sendable {
-        case poll, wake, listen, accept, connect, bind, resolve, send, receive
+        case poll, wake, listen, accept, connect, bind, resolve, receive
     }
 
     package let operation: Operation
