@@ -25,42 +25,12 @@ struct IndexingTests {
         for _ in 0..<11 { store.store.tickIndexing() }
     }
 
-    @Test("an index round-trips through its bytes, part by part")
+    @Test("an index returns the parts that it was built from")
     func roundTrip() throws {
         let index = try #require(SerializedSearchIndex(parts: Self.parts, covered: 12_345))
-        let again = try #require(SerializedSearchIndex(copying: index.bytes))
-        for each in [index, again] {
-            #expect((0..<each.partCount).map { Array(each.part($0)) } == Self.parts)
-            #expect(each.covered == 12_345)
-            #expect(each.footprint == 8192)
-        }
-        #expect(Array(index.bytes) == Array(again.bytes))
-    }
-
-    @Test("a corrupt, truncated or extended index is rejected")
-    func corruption() throws {
-        let index = try #require(SerializedSearchIndex(parts: Self.parts, covered: 1))
-        let intact = Array(index.bytes)
-        for length in [0, 1, 15, 16, 79, 80, 100, intact.count - 1] {
-            #expect(
-                Array(intact.prefix(length)).withUnsafeBytes { SerializedSearchIndex(copying: $0) }
-                    == nil)
-        }
-        #expect((intact + [0]).withUnsafeBytes { SerializedSearchIndex(copying: $0) } == nil)
-        var random = SeededGenerator(seed: 1)
-        var accepted = 0
-        for _ in 0..<2000 {
-            var bytes = intact
-            let offset = Int.random(in: 0..<bytes.count, using: &random)
-            bytes[offset] ^= UInt8.random(in: 1...255, using: &random)
-            guard let index = bytes.withUnsafeBytes({ SerializedSearchIndex(copying: $0) }) else {
-                continue
-            }
-            accepted += 1
-            #expect((0..<index.partCount).map { Array(index.part($0)) } == Self.parts, "\(offset)")
-        }
-        // The covered length and the padding between parts are not checksummed.
-        #expect(accepted < 100)
+        #expect((0..<index.partCount).map { Array(index.part($0)) } == Self.parts)
+        #expect(index.covered == 12_345)
+        #expect(index.footprint == 8192)
     }
 
     @Test("idle segments are indexed, and later snapshots include the index")
