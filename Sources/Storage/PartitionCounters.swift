@@ -23,6 +23,16 @@ struct PartitionCounters {
 
     static let largeRecordThreshold = 4 << 10
 
+    /// The number of values in all databases, excluding internal ones.
+    var liveKeys: Int { values - internalValues }
+
+    /// Compares the digest and counters. `earliestExpiry` and `earliestPurge` are only lower bounds
+    /// and are ignored.
+    func agrees(with other: PartitionCounters) -> Bool {
+        digest == other.digest && values == other.values && tombstones == other.tombstones
+            && tombstoneBytes == other.tombstoneBytes && expiring == other.expiring
+    }
+
     mutating func add(_ isTombstone: Bool, _ expiry: Int64, _ clock: HybridTimestamp, _ size: Int) {
         if isTombstone {
             tombstones += 1
@@ -53,12 +63,5 @@ struct PartitionCounters {
             if size > Self.largeRecordThreshold { largeValues -= 1 }
             if expiry != 0 { expiring -= 1 }
         }
-    }
-}
-
-extension RecordStore {
-    /// The number of partitions that have a value.
-    package var occupiedPartitionCount: Int {
-        (0..<Partition.count).count { partitions[$0].values > 0 }
     }
 }

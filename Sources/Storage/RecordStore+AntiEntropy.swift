@@ -52,7 +52,7 @@ extension RecordStore {
 
     /// Returns the number of keys in a partition, including tombstones.
     package func keys(in partition: Partition) -> Int {
-        let state = partitions[Int(partition.number)]
+        let state = counters[partition]
         return state.values + state.tombstones
     }
 }

@@ -140,7 +140,7 @@ extension RecordStore {
         guard record.version == version else { return false }
         if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
         versionHistory.insert(versionOf: record)
-        partitions[hash.tableNumber].digest.remove(key: key.bytes, version: version)
+        counters.removeFromDigest(record, in: hash.tableNumber)
         removeFromCounters(record, hash.tableNumber)
         index.remove(slot, hash)
         let size = record.footprint
@@ -160,76 +160,29 @@ extension RecordStore {
 
     /// Updates the partition digest and counters for a new record, in O(1).
     mutating func addToCounters(_ source: RecordWriter.Source, replacing stored: RecordView?) {
-        let number = Int(source.partition.number)
+        counters.addToDigest(source, replacing: stored)
         if let stored {
-            partitions[number].digest.replace(
-                key: source.key.bytes, old: stored.version, new: source.version)
             if source.hasSameCounters(stored) { return }
-            removeFromCounters(stored, number)
-        } else {
-            partitions[number].digest.add(key: source.key.bytes, version: source.version)
+            removeFromCounters(stored, Int(source.partition.number))
         }
-        let expiry = source.storedExpiry
-        let (isTombstone, clock, size) = (
-            source.kind == .tombstone, source.version.clock, source.size
-        )
-        partitions[number].add(isTombstone, expiry, clock, size)
-        totals.add(isTombstone, expiry, clock, size)
-        guard !isTombstone else { return }
+        counters.add(source)
+        guard source.kind != .tombstone else { return }
         if source.contentType.isChunked { didStoreRoot(source.key, replacing: stored) }
         if source.contentType.isCollection { collections.add(source.key, source.contentType) }
         if source.contentType.isChunk { chunkDirectory.insert(Array(source.key)) }
-        if source.contentType.isHidden {
-            if source.contentType == .commit { commitRecords.insert(Key(Array(source.key))) }
-            partitions[number].internalValues += 1
-            totals.internalValues += 1
-            if expiry != 0 {
-                partitions[number].expiringInternalValues += 1
-                totals.expiringInternalValues += 1
-            }
-        } else if source.key.first == Self.databasePrefix {
-            addToCounters(source.key, number, expires: expiry != 0, by: 1)
-        }
+        if source.contentType == .commit { commitRecords.insert(Key(Array(source.key))) }
     }
 
     mutating func removeFromCounters(_ record: RecordView, _ partition: Int) {
-        let (isTombstone, expiry) = (record.isTombstone, record.expiryMilliseconds)
-        partitions[partition].remove(isTombstone, expiry, record.size)
-        totals.remove(isTombstone, expiry, record.size)
-        guard !isTombstone else { return }
+        counters.remove(record, in: partition)
+        guard !record.isTombstone else { return }
         if record.isCompressed { dictionaries.count(record, by: -1) }
         if record.contentType.isChunked { chunkDirectory.changed.append(Key(Array(record.key))) }
         if record.contentType.isCollection { collections.remove(record.key, record.contentType) }
         if record.contentType.isChunk, let collection = chunkDirectory.remove(Array(record.key)) {
             collections.removeChunk(of: collection)
         }
-        if record.contentType.isHidden {
-            if record.contentType == .commit { commitRecords.remove(Key(Array(record.key))) }
-            partitions[partition].internalValues -= 1
-            totals.internalValues -= 1
-            if expiry != 0 {
-                partitions[partition].expiringInternalValues -= 1
-                totals.expiringInternalValues -= 1
-            }
-        } else if record.key.first == Self.databasePrefix {
-            addToCounters(record.key, partition, expires: expiry != 0, by: -1)
-        }
-    }
-
-    /// The first byte of every key in a database other than 0.
-    private static let databasePrefix = UInt8(ascii: "@")
-
-    private mutating func addToCounters(
-        _ key: UnsafeRawBufferPointer, _ partition: Int, expires: Bool, by difference: Int
-    ) {
-        let database = DatabaseKeyPrefix.number(of: Array(key.prefix(8)))
-        guard database > 0 else { return }
-        partitions[partition].otherDatabaseValues += difference
-        if databases[database] == nil {
-            databases[database] = Array(repeating: DatabaseSize(), count: Partition.count)
-        }
-        databases[database]?[partition].keys += difference
-        if expires { databases[database]?[partition].expiring += difference }
+        if record.contentType == .commit { commitRecords.remove(Key(Array(record.key))) }
     }
 }
 

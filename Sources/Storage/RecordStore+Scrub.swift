@@ -17,26 +17,14 @@ extension RecordStore {
     package mutating func scrub(_ partition: Partition) -> ScrubOutcome {
         var outcome = ScrubOutcome()
         dropCorrupt(in: partition, &outcome)
-        let number = Int(partition.number)
         var recomputed = PartitionCounters()
         forEachRecord(in: partition) { record in
             outcome.records += 1
             recomputed.digest.add(key: record.key.bytes, version: record.version)
             recomputed.add(record.isTombstone, record.expiryMilliseconds, record.clock, record.size)
         }
-        let current = partitions[number]
-        outcome.isMiscounted = !recomputed.agrees(with: current)
-        guard outcome.isMiscounted else { return outcome }
-        totals.values += recomputed.values - current.values
-        totals.tombstones += recomputed.tombstones - current.tombstones
-        totals.tombstoneBytes += recomputed.tombstoneBytes - current.tombstoneBytes
-        totals.expiring += recomputed.expiring - current.expiring
-        totals.largeValues += recomputed.largeValues - current.largeValues
-        recomputed.expiringInternalValues = current.expiringInternalValues
-        (recomputed.internalValues, recomputed.otherDatabaseValues) = (
-            current.internalValues, current.otherDatabaseValues
-        )
-        partitions[number] = recomputed
+        outcome.isMiscounted = !recomputed.agrees(with: counters[partition])
+        if outcome.isMiscounted { counters.correct(partition, to: recomputed) }
         return outcome
     }
 
@@ -78,14 +66,5 @@ extension SegmentTable {
     func writtenBytes(at address: RecordAddress) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(
             start: bases.pointer(address), count: states[address.segment].tail - address.offset)
-    }
-}
-
-extension PartitionCounters {
-    /// Compares the digest and counters. `earliestExpiry` and `earliestPurge` are only lower bounds
-    /// and are ignored.
-    fileprivate func agrees(with other: PartitionCounters) -> Bool {
-        digest == other.digest && values == other.values && tombstones == other.tombstones
-            && tombstoneBytes == other.tombstoneBytes && expiring == other.expiring
     }
 }

@@ -12,10 +12,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package internal(set) var configuration: StoreConfiguration
     var index: KeyIndex
     var segments: SegmentTable
-    let partitions: UnsafeMutablePointer<PartitionCounters>
-    var totals = PartitionCounters()
-    /// The key counts of databases other than 0, by database number and then by partition.
-    var databases: [Int: [DatabaseSize]] = [:]
+    var counters = RecordCounters()
     var compactor = CompactionState()
     var fullCompaction = FullCompaction()
     var compressor = CompressionState()
@@ -41,11 +38,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         segments = SegmentTable(
             maxSegmentSize: configuration.effectiveSegmentSize,
             firstSegmentSize: configuration.firstSegmentSize)
-        partitions = .allocate(capacity: Partition.count)
-        partitions.initialize(repeating: PartitionCounters(), count: Partition.count)
     }
-
-    deinit { partitions.deallocate() }
 
     /// Returns the hash that the other methods use to locate a key. The caller supplies the key's
     /// partition.
@@ -75,59 +68,43 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     package func digest(of partition: Partition) -> PartitionDigest {
-        partitions[Int(partition.number)].digest
+        counters[partition].digest
     }
 
     /// Returns the number of keys of database 0 in a partition whose newest record is a value,
     /// excluding internal keys.
     package func liveKeys(in partition: Partition) -> Int {
-        let state = partitions[Int(partition.number)]
-        return state.values - state.internalValues - state.otherDatabaseValues
+        counters[partition].liveKeys - counters[partition].otherDatabaseValues
     }
 
     /// The number of the partition's live keys, including those of databases other than 0.
     package func liveKeysOfAllDatabases(in partition: Partition) -> Int {
-        let state = partitions[Int(partition.number)]
-        return state.values - state.internalValues
+        counters[partition].liveKeys
     }
 
     /// Returns the key counts of the given partitions, by database number.
     package func databaseSizes(in selection: [Partition]) -> [Int: DatabaseSize] {
-        var zero = DatabaseSize()
-        for partition in selection {
-            let state = partitions[Int(partition.number)]
-            zero.keys += liveKeys(in: partition)
-            zero.expiring += state.expiring - state.expiringInternalValues
-        }
-        var sizes: [Int: DatabaseSize] = [:]
-        for (database, counts) in databases {
-            var size = DatabaseSize()
-            for partition in selection {
-                size.keys += counts[Int(partition.number)].keys
-                size.expiring += counts[Int(partition.number)].expiring
-            }
-            zero.expiring -= size.expiring
-            sizes[database] = size
-        }
-        sizes[0] = zero
-        return sizes
+        counters.databaseSizes(in: selection)
     }
 
-    package func tombstones(in partition: Partition) -> Int {
-        partitions[Int(partition.number)].tombstones
+    /// The number of partitions that have a value.
+    package var occupiedPartitionCount: Int {
+        (0..<Partition.count).count { counters[$0].values > 0 }
     }
 
     /// The number of keys in all databases whose newest record is a value, excluding internal keys.
-    package var liveKeys: Int { totals.values - totals.internalValues }
+    package var liveKeys: Int { counters.totals.liveKeys }
     /// The number of system records and commit records that have an expiry.
-    package var expiringInternalKeys: Int { totals.expiringInternalValues }
+    package var expiringInternalKeys: Int { counters.totals.expiringInternalValues }
 
     package func hash(of key: Key) -> KeyHash {
         key.bytes.withUnsafeBytes { hash(of: $0, partition: Partition(of: key)) }
     }
 
     /// Whether any value's record is larger than 4 KiB.
-    package var hasLargeRecords: Bool { totals.largeValues > 0 || hasLargeCompressedValues }
+    package var hasLargeRecords: Bool {
+        counters.totals.largeValues > 0 || hasLargeCompressedValues
+    }
     package var hasLargeCompressedValues: Bool { dictionaries.largeValues > 0 }
 
     /// Returns the untouched huge page that appends will reach next, so that it can be prefaulted.
@@ -151,9 +128,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         var compression = dictionaries.statistics
         compression.inlineBytes = compressor.inlineBytes
         return StoreStatistics(
-            liveKeys: liveKeys, tombstones: totals.tombstones,
-            tombstoneBytes: totals.tombstoneBytes,
-            expiringKeys: totals.expiring - totals.expiringInternalValues,
+            liveKeys: liveKeys, tombstones: counters.totals.tombstones,
+            tombstoneBytes: counters.totals.tombstoneBytes,
+            expiringKeys: counters.totals.expiring - counters.totals.expiringInternalValues,
             segments: segments.count, liveBytes: liveBytes, deadBytes: segments.deadBytes,
             indexBytes: index.bytes, allocatedBytes: allocatedBytes,
             copiedBytes: compactor.copiedBytes, expiredKeys: expiryScan.expired,
@@ -165,8 +142,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     private var bytesPerKey: Int {
-        guard totals.values > 0 else { return 0 }
-        return (liveBytes - totals.tombstoneBytes) / totals.values + index.pageBytes / index.count
+        guard counters.totals.values > 0 else { return 0 }
+        return (liveBytes - counters.totals.tombstoneBytes) / counters.totals.values + index
+            .pageBytes / index.count
     }
 
     var liveBytes: Int { segments.usedBytes - segments.deadBytes }
@@ -190,9 +168,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package mutating func removeAll() {
         index.removeAll()
         segments.removeAll()
-        partitions.update(repeating: PartitionCounters(), count: Partition.count)
-        totals = PartitionCounters()
-        databases = [:]
+        counters.removeAll()
         (chunkDirectory, commitRecords) = (ChunkDirectory(), [])
         collections.removeAll()
         compactor.reset()

@@ -76,7 +76,9 @@ struct AntiEntropyEntryTests {
         let store = Self.store()
         let partition = Partition(of: "key-5")
         let correct = store.digest(of: partition)
-        store.store.partitions[Int(partition.number)].digest.add((low: 1, high: 2))
+        var wrong = store.store.counters[partition]
+        wrong.digest.add((low: 1, high: 2))
+        store.store.counters.correct(partition, to: wrong)
         #expect(store.store.scrub(partition).isMiscounted)
         #expect(store.digest(of: partition) == correct)
 

@@ -1,7 +1,8 @@
 import GrepvineDistCore
-import GrepvineStorage
 import TestSupport
 import Testing
+
+@testable import GrepvineStorage
 
 /// A reference model of a store: a dictionary with the highest version of each key.
 private struct Model {
@@ -144,7 +145,8 @@ struct StoreModelTests {
             let members = found.filter { Partition(of: $0.key) == partition }
             #expect(store.store.liveKeys(in: partition) == members.count { $0.kind == .value })
             #expect(
-                store.store.tombstones(in: partition) == members.count { $0.kind == .tombstone })
+                store.store.counters[partition].tombstones
+                    == members.count { $0.kind == .tombstone })
         }
     }
 }

@@ -296,10 +296,8 @@ extension RecordStore {
         guard let address = segments.append(source.size, mayUseReserve: true) else { return false }
         if keyChanges.isActive { keyChanges.record(.expired, of: record, index.hash(of: record)) }
         RecordWriter.write(source, at: segments.bases.pointer(address))
-        let number = Int(source.partition.number)
-        removeFromCounters(record, number)
-        partitions[number].add(true, record.expiryMilliseconds, record.clock, source.size)
-        totals.add(true, record.expiryMilliseconds, record.clock, source.size)
+        removeFromCounters(record, Int(source.partition.number))
+        counters.add(source)
         expiryScan.expired += 1
         replace(slot, record, by: address)
         return true

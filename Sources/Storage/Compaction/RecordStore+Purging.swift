@@ -25,7 +25,7 @@ extension RecordStore {
     /// `stable`, the time up to which the owners have agreed to purge. Returns the number removed.
     package mutating func purge(_ partition: Partition, behind stable: HybridTimestamp) -> Int {
         let number = Int(partition.number)
-        guard partitions[number].tombstones > 0 || partitions[number].expiring > 0 else {
+        guard counters[number].tombstones > 0 || counters[number].expiring > 0 else {
             return 0
         }
         var earliest = UInt64.max
@@ -38,7 +38,7 @@ extension RecordStore {
             }
             return false
         }
-        partitions[number].earliestPurge = earliest
+        counters.setEarliestPurge(earliest, in: number)
         if count > 0 { index.shrink(partition, segments.bases) }
         return count
     }
@@ -54,7 +54,7 @@ extension RecordStore {
     /// Returns a lower bound on how far the stable point (the time up to which tombstones may be
     /// purged) must advance to free any tombstone of the partition; nil if it has no tombstones.
     package func earliestPurge(in partition: Partition) -> HybridTimestamp? {
-        let state = partitions[Int(partition.number)]
+        let state = counters[partition]
         return state.tombstones > 0 ? HybridTimestamp(rawValue: state.earliestPurge) : nil
     }
 
@@ -90,7 +90,7 @@ extension RecordStore {
         let record = segments.bases.record(address)
         if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
         versionHistory.insert(versionOf: record)
-        partitions[hash.tableNumber].digest.remove(key: record.key.bytes, version: record.version)
+        counters.removeFromDigest(record, in: hash.tableNumber)
         removeFromCounters(record, hash.tableNumber)
         index.remove(slot, hash)
         retire(record, at: address)

@@ -257,8 +257,7 @@ extension RecordStore {
             return false
         }
         let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
-        partitions[Int(copy.partition.number)].resize(from: stored.size, to: copy.size)
-        totals.resize(from: stored.size, to: copy.size)
+        counters.resizeValue(in: copy.partition, from: stored.size, to: copy.size)
         if stored.isCompressed { dictionaries.count(stored, by: -1) }
         dictionaries.count(copy, by: 1)
         replace(slot, stored, by: to)

@@ -52,7 +52,7 @@ extension RecordStore {
         var scanned = 0
         while scanned < budget, isAbove(evictionThresholds.soft, with: size), evictor.canQueueNotice
         {
-            if scanned == 0, totals.expiring > 0 { expire(budget: 64, now: compactor.now) }
+            if scanned == 0, counters.totals.expiring > 0 { expire(budget: 64, now: compactor.now) }
             guard evictionVictim != 0 || chooseVictim() else { break }
             let isUrgent = isAbove(evictionThresholds.hard, with: size)
             guard evictor.mode == .spilling else {
@@ -77,7 +77,7 @@ extension RecordStore {
     private mutating func chooseVictim() -> Bool {
         let isSpilling = evictor.mode == .spilling
         let isVolatile = configuration.evictsOnlyExpiring && !isSpilling
-        guard !isVolatile || totals.expiring > totals.expiringInternalValues,
+        guard !isVolatile || counters.totals.expiring > counters.totals.expiringInternalValues,
             let victim = segments.nextToEvict(
                 isSpilling: isSpilling, skipping: evictor.skippedSegments)
         else { return false }

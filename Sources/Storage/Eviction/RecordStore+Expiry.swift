@@ -25,7 +25,7 @@ extension RecordStore {
         defer { expiryScan.appended = 0 }
         guard let limit = configuration.memoryLimit else { return Self.minExpiryBudget }
         let share = Double(expiryScan.appended) / Double(max(1, limit / 8))
-        let records = Double(totals.values + totals.tombstones) * share
+        let records = Double(counters.totals.values + counters.totals.tombstones) * share
         return min(Self.maxExpiryBudget, Self.minExpiryBudget + Int(records))
     }
 
@@ -42,11 +42,11 @@ extension RecordStore {
         compactor.now = now
         var examined = 0
         var skipped = 0
-        while examined < budget, totals.expiring > 0, skipped <= Partition.count {
+        while examined < budget, counters.totals.expiring > 0, skipped <= Partition.count {
             let number = expiryScan.partition
             if !expiryScan.isMidPartition {
-                guard partitions[number].expiring > 0,
-                    partitions[number].earliestExpiry <= now.milliseconds
+                guard counters[number].expiring > 0,
+                    counters[number].earliestExpiry <= now.milliseconds
                 else {
                     skipped += 1
                     expiryScan.cursor = UInt64((number + 1) % Partition.count) << 54
@@ -54,7 +54,7 @@ extension RecordStore {
                 }
                 // Reset the partition's earliest expiry. This scan recomputes it, together with any
                 // writes that happen during the scan.
-                partitions[number].earliestExpiry = .max
+                counters.setEarliestExpiry(.max, in: number)
             }
             examined += expirePage(now)
         }
@@ -74,8 +74,8 @@ extension RecordStore {
             let record = segments.bases.record(RecordAddress(slot: slot.pointee))
             guard record.isExpiring else { continue }
             if !record.isExpired(at: now) || !convertToTombstone(record, slot) {
-                partitions[number].earliestExpiry = min(
-                    partitions[number].earliestExpiry, record.expiryMilliseconds)
+                let earliest = min(counters[number].earliestExpiry, record.expiryMilliseconds)
+                counters.setEarliestExpiry(earliest, in: number)
             }
         }
         return examined

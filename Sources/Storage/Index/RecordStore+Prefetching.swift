@@ -43,7 +43,7 @@ extension RecordStore {
         for item in items(3) { index.prefetchDirectory(item.hash) }
         for item in items(2) { index.prefetch(item.hash) }
         for item in items(1) {
-            if item.use == .write { prefetchDigest(item.hash) }
+            if item.use == .write { counters.prefetchDigest(item.hash) }
             guard let found = index.likelyAddress(item.hash) else { continue }
             segments.bases.prefetchHeader(at: found)
             if item.use != .version { grepvine_prefetch(segments.bases.pointer(found) + 111) }
@@ -56,14 +56,6 @@ extension RecordStore {
                 }
             }
         }
-    }
-
-    /// Prefetches both ends of the partition's digest, which may span two cache lines.
-    @inline(__always)
-    private func prefetchDigest(_ hash: KeyHash) {
-        let digest = UnsafeRawPointer(partitions + hash.tableNumber)
-        grepvine_prefetch(digest)
-        grepvine_prefetch(digest + MemoryLayout<PartitionDigest>.size - 1)
     }
 }
 

@@ -1,0 +1,161 @@
+import CLinux
+import GrepvineDistCore
+
+/// The digests and record counts of a store: by partition, by database and in total.
+///
+/// Each total is the sum of that count over the partitions. Updates take O(1), and identify a
+/// partition by its number.
+struct RecordCounters: ~Copyable {
+    private let partitions: UnsafeMutablePointer<PartitionCounters>
+    /// The counts of the whole store. The digest and `otherDatabaseValues` are not maintained.
+    private(set) var totals = PartitionCounters()
+    /// The key counts of databases other than 0, by database number and then by partition.
+    private var databases: [Int: [DatabaseSize]] = [:]
+
+    init() {
+        partitions = .allocate(capacity: Partition.count)
+        partitions.initialize(repeating: PartitionCounters(), count: Partition.count)
+    }
+
+    deinit { partitions.deallocate() }
+
+    @inline(__always)
+    subscript(number: Int) -> PartitionCounters { partitions[number] }
+    @inline(__always)
+    subscript(partition: Partition) -> PartitionCounters { partitions[Int(partition.number)] }
+
+    /// Returns the key counts of the given partitions, by database number.
+    func databaseSizes(in selection: [Partition]) -> [Int: DatabaseSize] {
+        var zero = DatabaseSize()
+        for partition in selection {
+            let state = partitions[Int(partition.number)]
+            zero.keys += state.liveKeys - state.otherDatabaseValues
+            zero.expiring += state.expiring - state.expiringInternalValues
+        }
+        var sizes: [Int: DatabaseSize] = [:]
+        for (database, counts) in databases {
+            var size = DatabaseSize()
+            for partition in selection {
+                size.keys += counts[Int(partition.number)].keys
+                size.expiring += counts[Int(partition.number)].expiring
+            }
+            zero.expiring -= size.expiring
+            sizes[database] = size
+        }
+        sizes[0] = zero
+        return sizes
+    }
+
+    /// Prefetches both ends of the partition's digest, which may span two cache lines.
+    @inline(__always)
+    func prefetchDigest(_ hash: KeyHash) {
+        let digest = UnsafeRawPointer(partitions + hash.tableNumber)
+        grepvine_prefetch(digest)
+        grepvine_prefetch(digest + MemoryLayout<PartitionDigest>.size - 1)
+    }
+
+    /// Adds a key's version to the digest, in place of the stored one.
+    @inline(__always)
+    mutating func addToDigest(_ source: RecordWriter.Source, replacing stored: RecordView?) {
+        let number = Int(source.partition.number)
+        if let stored {
+            partitions[number].digest.replace(
+                key: source.key.bytes, old: stored.version, new: source.version)
+        } else {
+            partitions[number].digest.add(key: source.key.bytes, version: source.version)
+        }
+    }
+
+    mutating func removeFromDigest(_ record: RecordView, in number: Int) {
+        partitions[number].digest.remove(key: record.key.bytes, version: record.version)
+    }
+
+    /// Counts a new record. The digest does not change.
+    @inline(__always)
+    mutating func add(_ source: RecordWriter.Source) {
+        let (number, size) = (Int(source.partition.number), source.size)
+        let (isTombstone, expiry) = (source.kind == .tombstone, source.storedExpiry)
+        partitions[number].add(isTombstone, expiry, source.version.clock, size)
+        totals.add(isTombstone, expiry, source.version.clock, size)
+        guard !isTombstone else { return }
+        countValue(source.key, source.contentType, number, expires: expiry != 0, by: 1)
+    }
+
+    /// Stops counting a record. The digest does not change.
+    @inline(__always)
+    mutating func remove(_ record: RecordView, in number: Int) {
+        let (isTombstone, expiry) = (record.isTombstone, record.expiryMilliseconds)
+        partitions[number].remove(isTombstone, expiry, record.size)
+        totals.remove(isTombstone, expiry, record.size)
+        guard !isTombstone else { return }
+        countValue(record.key, record.contentType, number, expires: expiry != 0, by: -1)
+    }
+
+    mutating func resizeValue(in partition: Partition, from old: Int, to new: Int) {
+        partitions[Int(partition.number)].resize(from: old, to: new)
+        totals.resize(from: old, to: new)
+    }
+
+    mutating func setEarliestExpiry(_ milliseconds: Int64, in number: Int) {
+        partitions[number].earliestExpiry = milliseconds
+    }
+
+    mutating func setEarliestPurge(_ timestamp: UInt64, in number: Int) {
+        partitions[number].earliestPurge = timestamp
+    }
+
+    /// Adopts the digest and counts of a scrub, which does not recount by kind of key.
+    mutating func correct(_ partition: Partition, to recomputed: PartitionCounters) {
+        let current = self[partition]
+        var recomputed = recomputed
+        totals.values += recomputed.values - current.values
+        totals.tombstones += recomputed.tombstones - current.tombstones
+        totals.tombstoneBytes += recomputed.tombstoneBytes - current.tombstoneBytes
+        totals.expiring += recomputed.expiring - current.expiring
+        totals.largeValues += recomputed.largeValues - current.largeValues
+        recomputed.expiringInternalValues = current.expiringInternalValues
+        (recomputed.internalValues, recomputed.otherDatabaseValues) = (
+            current.internalValues, current.otherDatabaseValues
+        )
+        partitions[Int(partition.number)] = recomputed
+    }
+
+    mutating func removeAll() {
+        partitions.update(repeating: PartitionCounters(), count: Partition.count)
+        totals = PartitionCounters()
+        databases = [:]
+    }
+
+    /// Counts a value that is internal, or in a database other than 0.
+    @inline(__always)
+    private mutating func countValue(
+        _ key: UnsafeRawBufferPointer, _ contentType: ContentType, _ number: Int, expires: Bool,
+        by difference: Int
+    ) {
+        if contentType.isHidden {
+            partitions[number].internalValues += difference
+            totals.internalValues += difference
+            guard expires else { return }
+            partitions[number].expiringInternalValues += difference
+            totals.expiringInternalValues += difference
+        } else if key.first == Self.databasePrefix {
+            countInDatabase(key, number, expires: expires, by: difference)
+        }
+    }
+
+    /// The first byte of every key in a database other than 0.
+    private static let databasePrefix = UInt8(ascii: "@")
+
+    private mutating func countInDatabase(
+        _ key: UnsafeRawBufferPointer, _ partition: Int, expires: Bool, by difference: Int
+    ) {
+        let database = DatabaseKeyPrefix.number(of: Array(key.prefix(8)))
+        guard database > 0 else { return }
+        partitions[partition].otherDatabaseValues += difference
+        if databases[database] == nil {
+            databases[database] = Array(repeating: DatabaseSize(), count: Partition.count)
+        }
+        databases[database]?[partition].keys += difference
+        if expires { databases[database]?[partition].expiring += difference }
+    }
+}
