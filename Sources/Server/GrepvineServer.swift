@@ -71,10 +71,8 @@ public final class GrepvineServer: @unchecked Sendable {
     let keyringFile: KeyringFile?
     /// Nil without TLS.
     var certificates: NodeCertificates?
-    /// The write-ahead log. It and the disk thread are nil without a data directory.
-    let writeAheadLog: WriteAheadLog?
-    let diskThread: DiskThread?
-    let diskReports: Mailbox<DiskThread.Report>?
+    /// Nil without a data directory.
+    let disk: DiskWriter?
     /// IDs of the sessions that can resume, because the spilled values that they waited for have
     /// been read from disk.
     let coldReadReports: Mailbox<UInt64>
@@ -82,26 +80,12 @@ public final class GrepvineServer: @unchecked Sendable {
     let credentialThread: TaskThread<CredentialTask.Result>
     let decodeThread: TaskThread<(Response, RequestID)>
     let compressionThread: TaskThread<CompressionJob.Result>
-    /// Whether the disk thread was given a job (an fsync or a checkpoint) and has not yet reported
-    /// its result.
-    @exclusivity(unchecked) var isDiskBusy = false
-    /// Whether a disk write or fsync has failed. No further output is sent after that.
-    @exclusivity(unchecked) var hasDiskFailed = false
     /// Until when only peers and quick requests are served, after a long command.
     @exclusivity(unchecked) var restEnd = Instant.start
     var eviction = ClientEviction()
     var nextEviction = Instant.start
     /// The subscribers whose socket buffers have been enlarged.
     var enlargedSockets: Set<UInt64> = []
-    /// Sessions whose replies wait for an fsync that has not started yet.
-    @exclusivity(unchecked) var sessionsAwaitingSync: [ServerSession] = []
-    /// Sessions covered by the fsync in progress, each with the output offset that it may send
-    /// afterwards.
-    @exclusivity(unchecked) var syncingSessions: [(session: ServerSession, end: UInt64)] = []
-    @exclusivity(unchecked) var nextSync = Instant.start
-    @exclusivity(unchecked) var nextCheckpoint = Instant.start
-    /// The earliest time at which `disk-full` may be logged again.
-    var nextDiskFullLog = Instant.start
     @exclusivity(unchecked) var sessions: [UInt64: ServerSession] = [:]
     /// The session that received the last reply, cached because consecutive replies often go to the
     /// same session.
@@ -151,6 +135,9 @@ public final class GrepvineServer: @unchecked Sendable {
     @exclusivity(unchecked) var now: MonotonicAndWallTime
     /// The fatal error that stopped the event loop, if any.
     package internal(set) var failure: String?
+    /// Whether the node has stopped because its disk failed. Any other failure is permanent: the
+    /// node was removed from its cluster, or another node has its identity.
+    package internal(set) var isFailureTemporary = false
     let lifecycle = ServerLifecycle()
     /// The earliest time at which the status is next sampled for `events`.
     var nextStatus = Instant.start
@@ -221,12 +208,9 @@ public final class GrepvineServer: @unchecked Sendable {
         configuration.node.staysOut = joinIDFile?.hasLeft(loadState) ?? false
         (self.configuration, self.joinIDFile) = (configuration, joinIDFile)
         try stateFile?.write(loadState)
-        writeAheadLog = try configuration.dataDirectory.map {
+        let writeAheadLog = try configuration.dataDirectory.map {
             try WriteAheadLog(directory: $0, owner: loadState.id, policy: configuration.fsync)
         }
-        let searchReports =
-            writeAheadLog == nil ? nil : Mailbox<DiskThread.Report>(capacity: 64, wakeup: wakeup)
-        diskReports = searchReports
         coldReadReports = Mailbox(capacity: .max, wakeup: wakeup)
         // The node bounds the number of password hashes and of decoded reads itself.
         credentialThread = try TaskThread(
@@ -238,9 +222,7 @@ public final class GrepvineServer: @unchecked Sendable {
             wakeup: wakeup)
         coldReadThread =
             writeAheadLog == nil ? nil : try ColdReadThread(reports: coldReadReports)
-        diskThread = try writeAheadLog.map {
-            try DiskThread(directory: $0.directory, reports: searchReports!)
-        }
+        disk = try writeAheadLog.map { [wakeup] in try DiskWriter($0, wakeup: wakeup) }
         var progress = log
         // A node that spills values to disk loads log files into only a quarter of its memory
         // limit. The rest is needed for the keys of the values that stay on disk.
@@ -254,7 +236,7 @@ public final class GrepvineServer: @unchecked Sendable {
             seed: NodeID.random().high, now: SystemClock.now(), segmentLog: writeAheadLog,
             persisted: persisted)
         node.context.slice.clock = SystemClock.coarseTime
-        try openWAL()
+        try disk?.open(&node, now: now.instant)
         startTracing()
         faultFilter = Server.makeFaultFilter(configuration.node)
         updateStateFileMetrics()
@@ -308,7 +290,7 @@ public final class GrepvineServer: @unchecked Sendable {
         searchThread.start(name: configuration.node.name)
         indexThread.start(name: configuration.node.name)
         prefaultThread.start(name: configuration.node.name)
-        diskThread?.start(name: configuration.node.name)
+        disk?.start(name: configuration.node.name)
         coldReadThread?.start(name: configuration.node.name)
         // Shorten this thread's scheduler time slice only after starting the worker threads, which
         // would otherwise inherit it.
@@ -345,7 +327,7 @@ public final class GrepvineServer: @unchecked Sendable {
     private var shouldExit: Bool {
         guard let stopDeadline else { return false }
         return stopDeadline <= now.instant
-            || !node.hasRequestsInFlight && !hasRepliesAwaitingSync
+            || !node.hasRequestsInFlight && disk?.hasRepliesAwaitingSync != true
                 && !sessions.values.contains(where: \.hasHTTPRequest)
     }
 
@@ -414,7 +396,7 @@ public final class GrepvineServer: @unchecked Sendable {
         (sessions, inProcessSessions) = ([:], [:])
         listeners.close()
         datagrams.close()
-        closeWAL()
+        withDisk { $0.close(isKilled: isKilled, &node, now: now.instant) }
         stateFile?.unlock()
         stopTracing()
         logEvent(LogEvent(.info, "stopped"))

@@ -45,7 +45,7 @@ extension Server {
                     waiter.resume()
                 }
                 guard !isStarted else { return }
-                failure = "cannot create the node's thread"
+                halt("cannot create the node's thread")
                 close()
                 waiter.resume()
             }

@@ -97,9 +97,8 @@ extension Server {
 
     /// Whether the store has records that no reply may reveal yet (rule D1).
     private var hasUndurableRecords: Bool {
-        guard let wal = writeAheadLog else { return false }
-        return node.replica.hasUnpersisted
-            || wal.policy == .always && (wal.hasUnsynced || !syncingSessions.isEmpty)
+        guard let disk else { return false }
+        return node.replica.hasUnpersisted || disk.awaitsSync
     }
 }
 

@@ -18,7 +18,7 @@ extension Server {
             performEffects()
             sendFrames()
             flushDirtySessions()
-            if dirtySessions.isEmpty { beginGroupCommit() }
+            if dirtySessions.isEmpty { withDisk { $0.beginGroupCommit(&node, now: now.instant) } }
         } while !node.context.isDrained || !dirtySessions.isEmpty || hasResumed
         datagrams.flush()
         if node.context.metrics.ingest.hasFinishedBatches {
@@ -200,8 +200,10 @@ extension Server {
         }
     }
 
-    private func halt(_ reason: String) {
+    /// Stops the node with a fatal error.
+    func halt(_ reason: String) {
         failure = reason
+        disk?.halt()
         stopDeadline = now.instant
     }
 
@@ -209,7 +211,7 @@ extension Server {
         do {
             try stateFile?.write(persistentState)
             try joinIDFile?.record(persistentState)
-            writeAheadLog?.owner = persistentState.id
+            disk?.wal.owner = persistentState.id
             updateStateFileMetrics()
         } catch {
             // The frames that are about to be sent may contain a vote, or rely on the new epoch.

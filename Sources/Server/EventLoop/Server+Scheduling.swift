@@ -9,6 +9,7 @@ extension Server {
     /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting
     /// output.
     func runIteration() {
+        let nextDiskWork = disk?.nextWork(node, now: now.instant) ?? .distantFuture
         let serverDeadline = min(
             min(nextPeriodicTasks, nextLinkDeadline),
             min(nextDiskWork, stopDeadline ?? .distantFuture))
@@ -35,7 +36,7 @@ extension Server {
             advanceDeparture()
             publishStatus()
         }
-        runDiskMaintenance()
+        withDisk { $0.maintain(&node, now: now.instant) }
         if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
         if nextLinkDeadline <= now.instant { connectLinks() }
         drainEffects()

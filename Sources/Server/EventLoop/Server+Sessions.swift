@@ -166,7 +166,7 @@ extension Server {
             }
             // With a write-ahead log, replies are sent later in the loop iteration, so that the
             // records of all sessions are written to the log together.
-            if node.context.isDrained, !session.isDirty, writeAheadLog == nil {
+            if node.context.isDrained, !session.isDirty, disk == nil {
                 flush(session)
             } else {
                 markDirty(session)
@@ -215,8 +215,8 @@ extension Server {
             if session.isThrottled { throttle(session) }
             if let values = session.takeAwaitedValues() { read(values, for: session) }
         }
-        guard writeAheadLog == nil || writeWAL() else { return }
-        let durableEnd = durableOutputEnd(of: session)
+        guard withDisk({ $0.write(&node, now: now.instant) }) ?? true else { return }
+        let durableEnd = disk?.durableOutputEnd(of: session) ?? .max
         let outcome = session.connection.flush(upTo: durableEnd)
         if outcome == .done, session.refill(node: &node) {
             // A subscriber that reads quickly must not keep the loop for all of a large message.

@@ -41,8 +41,4 @@ extension Server {
                 ["hint": "only certificates are read again; other settings need a restart"]))
         refreshCertificates()
     }
-
-    /// Whether the node has stopped because its disk failed. Any other failure is permanent: the
-    /// node was removed from its cluster, or another node has its identity.
-    package var isFailureTemporary: Bool { hasDiskFailed }
 }
