@@ -19,6 +19,7 @@ struct LineFinder: Sendable {
     private(set) lazy var serializedPrefilter = SerializedPrefilter(choices)
     private(set) var alphabet: MatchAlphabet?
     private let endsLinesWithCRLF: Bool
+    private let endsLinesAtNUL: Bool
     /// Whether the pattern is empty, and so matches at every offset.
     private let isEmptyPattern: Bool
     /// Whether the query filters content. An empty pattern then only means that it has no pattern.
@@ -42,6 +43,13 @@ struct LineFinder: Sendable {
     var spareOffsets: [Int] = []
     /// The result of the last call of `findSpans`.
     var spans = PackedMatches()
+
+    var prefilter: Prefilter? {
+        switch strategy {
+        case .exact(let prefilter), .prefiltered(let prefilter): prefilter
+        case .everyLine, .automaton, .list: nil
+        }
+    }
 
     /// Work counters of the automata, for tests of the complexity bounds.
     struct Work: Hashable, Sendable {
@@ -88,7 +96,7 @@ struct LineFinder: Sendable {
         try self.init(
             list == nil ? PatternParser.syntax(of: query) : .scalars(.none),
             endsLinesWithCRLF: query.options.endsLinesWithCRLF,
-            hasFilter: query.filter.examinesContent)
+            endsLinesAtNUL: query.endsLinesAtNUL, hasFilter: query.filter.examinesContent)
         guard let list else { return }
         (strategy, choices, hasNoAssertions) = (.list(list), [], list.looks.start.isEmpty)
         significantEscapes = SignificantEscapes(.scalars(.all))
@@ -96,13 +104,16 @@ struct LineFinder: Sendable {
 
     /// Creates a finder of the lines that match any of several patterns.
     init(anyOf patterns: [RegexAST]) throws(PatternError) {
-        try self.init(.alternation(patterns), endsLinesWithCRLF: false, hasFilter: false)
+        try self.init(
+            .alternation(patterns), endsLinesWithCRLF: false, endsLinesAtNUL: false,
+            hasFilter: false)
     }
 
-    private init(_ syntax: RegexAST, endsLinesWithCRLF: Bool, hasFilter: Bool)
+    private init(_ syntax: RegexAST, endsLinesWithCRLF: Bool, endsLinesAtNUL: Bool, hasFilter: Bool)
         throws(PatternError)
     {
         (self.endsLinesWithCRLF, self.hasFilter) = (endsLinesWithCRLF, hasFilter)
+        self.endsLinesAtNUL = endsLinesAtNUL
         isEmptyPattern =
             !syntax.hasAssertions && syntax.maxMatchLength == 0
             && RequiredLiterals(syntax).exact == [.empty]
@@ -348,5 +359,37 @@ struct LineFinder: Sendable {
             unsafe spanFinder?.find(&spans, in: bytes, range, origin: start, &poller)
             index = range.upperBound
         }
+    }
+}
+
+/// Searches of a whole text, in which a NUL byte ends a line if the query says so.
+extension LineFinder {
+    mutating func hasMatchingLine(_ text: UnsafeRawBufferPointer) -> Bool {
+        guard endsLinesAtNUL, unsafe BinaryDetectionCutoff.firstNUL(in: text) != nil else {
+            return unsafe count(in: text, upTo: 1) > 0
+        }
+        return unsafe text.map { $0 == 0 ? 10 : $0 }.withUnsafeBytes {
+            unsafe count(in: $0, upTo: 1) > 0
+        }
+    }
+
+    /// Returns the ranges of the matches in all lines, in ascending order.
+    mutating func matchRanges(in text: [UInt8]) -> PackedMatches {
+        unsafe splitAtNUL(text).withUnsafeBytes { bytes in
+            var lines = HitLineIterator(isInverted: false)
+            var ranges = PackedMatches()
+            while let line = unsafe lines.next(in: bytes, &self) {
+                let start = line.lowerBound
+                unsafe findSpans(in: bytes, from: start, to: line.upperBound)
+                spans.forEachRange {
+                    ranges.append(start + $0.lowerBound..<start + $0.upperBound)
+                }
+            }
+            return ranges
+        }
+    }
+
+    func splitAtNUL(_ text: [UInt8]) -> [UInt8] {
+        endsLinesAtNUL && text.contains(0) ? text.map { $0 == 0 ? 10 : $0 } : text
     }
 }

@@ -5,7 +5,7 @@ package import GrepvineDistCore
 extension LineMatcher {
     /// Returns the start offset of each matching line, in ascending order.
     package mutating func matchingLineOffsets(in text: [UInt8]) -> [Int] {
-        unsafe splitAtNUL(text).withUnsafeBytes { bytes in
+        unsafe finder.splitAtNUL(text).withUnsafeBytes { bytes in
             var lines = HitLineIterator(isInverted: false)
             var offsets: [Int] = []
             while let line = unsafe lines.next(in: bytes, &finder) {
@@ -17,22 +17,7 @@ extension LineMatcher {
 
     /// Returns the ranges of the matches in all lines, in ascending order.
     package mutating func matchRanges(in text: [UInt8]) -> PackedMatches {
-        unsafe splitAtNUL(text).withUnsafeBytes { bytes in
-            var lines = HitLineIterator(isInverted: false)
-            var ranges = PackedMatches()
-            while let line = unsafe lines.next(in: bytes, &finder) {
-                let start = line.lowerBound
-                unsafe finder.findSpans(in: bytes, from: start, to: line.upperBound)
-                finder.spans.forEachRange {
-                    ranges.append(start + $0.lowerBound..<start + $0.upperBound)
-                }
-            }
-            return ranges
-        }
-    }
-
-    private func splitAtNUL(_ text: [UInt8]) -> [UInt8] {
-        query.endsLinesAtNUL && text.contains(0) ? text.map { $0 == 0 ? 10 : $0 } : text
+        finder.matchRanges(in: text)
     }
 }
 

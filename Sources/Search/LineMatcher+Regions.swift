@@ -6,13 +6,7 @@ package import GrepvineDistCore
 /// may include a document that `search` then rejects, but never omit one.
 extension LineMatcher {
     /// A scanner for bytes that every hit contains, or nil if there are none.
-    package var prefilter: Prefilter? {
-        switch finder.strategy {
-        case .exact(let prefilter), .prefiltered(let prefilter):
-            query.requiresMatchingLine ? prefilter : nil
-        case .everyLine, .automaton, .list: nil
-        }
-    }
+    package var prefilter: Prefilter? { query.requiresMatchingLine ? finder.prefilter : nil }
 
     /// A scanner for bytes that the stored form of every matching element of a collection contains,
     /// or nil if collections have to be decoded first.

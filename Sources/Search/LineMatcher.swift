@@ -16,6 +16,7 @@ package struct LineMatcher: Sendable {
     var conditions: [LineMatcher]
     let hasFilter: Bool
     var finder: LineFinder
+    let speller: LineSpeller
     /// The pagination position, if earlier pages returned part of the current document.
     private var position: (line: Int, matchingLines: Int)?
     /// The lines found in the current document, as a block of `HitLineCodec`.
@@ -32,6 +33,7 @@ package struct LineMatcher: Sendable {
             jsonFilter = try JSONFilter(path, isRaw: query.target == .rawValues)
         }
         finder = try LineFinder(query)
+        speller = LineSpeller(query)
         conditions = try Self.compileConditions(of: query)
         hasFilter = query.filter.examinesContent
     }

@@ -69,6 +69,53 @@ extension LineMatcher {
         return passes == false ? nil : (text, passes)
     }
 
+    /// Whether the pattern matches the same lines whether or not quotation marks are escaped.
+    package var ignoresEscapedQuotes: Bool { !finder.significantEscapes.contains(0x22, 0x22) }
+
+    /// Returns the innermost layer that has a matching line, or else the decoded text, with its
+    /// lines spelled so that they match. `isMatch` ignores the query's inversion.
+    package mutating func text(of value: DecodedValue) -> (text: DecodedText, isMatch: Bool) {
+        var chosen = (text: value.layers[value.layers.count - 1].text, isMatch: false)
+        for (depth, layer) in value.layers.reversed().enumerated()
+        where !layer.isCompressed || !query.options.inverted {
+            let expansions = layer.expansions.filter {
+                unsafe $0.bytes.withUnsafeBytes {
+                    unsafe finder.hasMatchingLine($0) || respell($0) != nil
+                }
+            }
+            var text =
+                unsafe layer.text.bytes.withUnsafeBytes { unsafe respell($0, expansions) }
+                ?? layer.text
+            guard unsafe text.bytes.withUnsafeBytes({ unsafe finder.hasMatchingLine($0) }) else {
+                continue
+            }
+            // Any short word occurs by chance in the base64 that stands for an image.
+            if let rest = layer.withoutBinary,
+                unsafe !rest.withUnsafeBytes({ unsafe matchesAnySpelling(of: $0) }),
+                unsafe layer.text.bytes.withUnsafeBytes({ unsafe matchesAnySpelling(of: $0) })
+            {
+                chosen.text.bytes = rest
+                continue
+            }
+            text.encodings.formUnion(layer.text.encodings)
+            // A serialized value is one line, which has matched, whatever bytes it is stored in.
+            if query.options.inverted, depth > 0, !value.serializers.isEmpty {
+                text = DecodedText(bytes: [], encodings: [])
+            }
+            chosen = (text, true)
+            break
+        }
+        chosen.text.encodings.formUnion(value.failures)
+        return chosen
+    }
+
+    /// Calls `LineSpeller.respell` with this matcher's pattern.
+    package mutating func respell(
+        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [], isProbe: Bool = false
+    ) -> DecodedText? {
+        unsafe speller.respell(text, expansions, isProbe: isProbe, &finder)
+    }
+
     /// Returns a stored key without the prefix of its database.
     package static func name(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         guard unsafe key.first == UInt8(ascii: "@") else { return unsafe key }

@@ -25,7 +25,7 @@ extension LineMatcher {
 
     /// Returns whether a line matches as it is stored, or without its JSON escapes.
     package mutating func matchesAnySpelling(of text: UnsafeRawBufferPointer) -> Bool {
-        unsafe hasMatchingLine(text) || query.target == .values && respell(text) != nil
+        unsafe finder.hasMatchingLine(text) || query.target == .values && respell(text) != nil
     }
 
     /// Returns whether a value passes.

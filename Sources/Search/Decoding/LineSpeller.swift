@@ -1,50 +1,28 @@
 import GrepvineDistCore
 
-/// The choice of the text in which a value is searched (docs/design/documents.md).
-extension LineMatcher {
-    /// Whether the pattern matches the same lines whether or not quotation marks are escaped.
-    package var ignoresEscapedQuotes: Bool { !finder.significantEscapes.contains(0x22, 0x22) }
+/// Chooses the spelling in which each line of a text is searched: as it is stored, without its JSON
+/// escapes, or with its base64 decoded (docs/design/documents.md).
+///
+/// A line is replaced only by a spelling that matches, so no matching line is lost.
+struct LineSpeller: Sendable {
+    /// Whether the result depends on the matches within a line.
+    private let needsMatches: Bool
+    private let showsOriginals: Bool
+    private let detectsBinary: Bool
 
-    /// Returns the innermost layer that has a matching line, or else the decoded text, with its
-    /// lines spelled so that they match. `isMatch` ignores the query's inversion.
-    package mutating func text(of value: DecodedValue) -> (text: DecodedText, isMatch: Bool) {
-        var chosen = (text: value.layers[value.layers.count - 1].text, isMatch: false)
-        for (depth, layer) in value.layers.reversed().enumerated()
-        where !layer.isCompressed || !query.options.inverted {
-            let expansions = layer.expansions.filter {
-                unsafe $0.bytes.withUnsafeBytes { unsafe hasMatchingLine($0) || respell($0) != nil }
-            }
-            var text =
-                unsafe layer.text.bytes.withUnsafeBytes { unsafe respell($0, expansions) }
-                ?? layer.text
-            guard unsafe text.bytes.withUnsafeBytes({ unsafe hasMatchingLine($0) }) else {
-                continue
-            }
-            // Any short word occurs by chance in the base64 that stands for an image.
-            if let rest = layer.withoutBinary,
-                unsafe !rest.withUnsafeBytes({ unsafe matchesAnySpelling(of: $0) }),
-                unsafe layer.text.bytes.withUnsafeBytes({ unsafe matchesAnySpelling(of: $0) })
-            {
-                chosen.text.bytes = rest
-                continue
-            }
-            text.encodings.formUnion(layer.text.encodings)
-            // A serialized value is one line, which has matched, whatever bytes it is stored in.
-            if query.options.inverted, depth > 0, !value.serializers.isEmpty {
-                text = DecodedText(bytes: [], encodings: [])
-            }
-            chosen = (text, true)
-            break
-        }
-        chosen.text.encodings.formUnion(value.failures)
-        return chosen
+    init(_ query: GrepQuery) {
+        needsMatches =
+            !query.options.inverted && (query.output == .lines || query.output == .matchCounts)
+        showsOriginals = query.output == .lines && !query.options.decodesMatches
+        detectsBinary = query.binary != .text
     }
 
     /// Replaces the lines whose matches come from another spelling. Returns nil if there are none.
     ///
     /// - Parameter isProbe: Whether to return an empty text as soon as a line may be replaced.
-    package mutating func respell(
-        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [], isProbe: Bool = false
+    func respell(
+        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText], isProbe: Bool,
+        _ finder: inout LineFinder
     ) -> DecodedText? {
         if case .everyLine = finder.strategy { return nil }
         var result = DecodedText(bytes: [], encodings: [])
@@ -58,7 +36,10 @@ extension LineMatcher {
         }
         while next < text.count, !finder.isStopped {
             if expansions.isEmpty {
-                guard let escape = unsafe firstEscape(in: text, from: next, isMatch: true) else {
+                guard
+                    let escape = unsafe firstEscape(
+                        in: text, from: next, isMatch: true, finder.significantEscapes)
+                else {
                     break
                 }
                 next = unsafe text.lineStart(of: escape, from: next)
@@ -72,9 +53,10 @@ extension LineMatcher {
                     unsafe start..<$0.lineFeed(from: start, to: $0.count)
                 }
             }
-            let isMatch = unsafe hasMatchingLine(line)
+            let isMatch = unsafe finder.hasMatchingLine(line)
             if isMatch {
-                guard needsMatches, unsafe !expansions.isEmpty || escapesMoveMatches(in: line),
+                guard needsMatches,
+                    unsafe !expansions.isEmpty || escapesMoveMatches(in: line, &finder),
                     unsafe !showsOriginals && (!expansions.isEmpty || line.contains(#"{""#.utf8))
                         || isJSON(line)
                 else { continue }
@@ -82,7 +64,7 @@ extension LineMatcher {
             }
             guard
                 let spelling = unsafe spelling(
-                    ofLine: range, in: text, isMatch: isMatch, zip(expansions, places))
+                    ofLine: range, in: text, isMatch: isMatch, zip(expansions, places), &finder)
             else { continue }
             if isProbe { return result }
             unsafe result.bytes.append(raw: text.part(copied..<range.lowerBound))
@@ -102,46 +84,46 @@ extension LineMatcher {
         return result
     }
 
-    /// Whether the result depends on the matches within a line.
-    private var needsMatches: Bool {
-        !query.options.inverted && (query.output == .lines || query.output == .matchCounts)
-    }
-
-    private var showsOriginals: Bool { query.output == .lines && !query.options.decodesMatches }
-
     /// Returns whether a matching line must be unescaped for its matches. Ranges in the original do
     /// not justify that for the escapes of most log records: quotes, and a string's last line feed.
-    private mutating func escapesMoveMatches(in line: UnsafeRawBufferPointer) -> Bool {
+    private func escapesMoveMatches(in line: UnsafeRawBufferPointer, _ finder: inout LineFinder)
+        -> Bool
+    {
         var (start, hasEscape) = (0, !showsOriginals)
-        while !hasEscape, let escape = unsafe firstEscape(in: line, from: start, isMatch: true) {
+        while !hasEscape,
+            let escape = unsafe firstEscape(
+                in: line, from: start, isMatch: true, finder.significantEscapes)
+        {
             let rest = unsafe line.part(escape + 1..<line.count)
             hasEscape = unsafe rest[0] != UInt8(ascii: "\"") && !rest.starts(with: #"n""#.utf8)
             start = escape + 2
         }
-        guard hasEscape, let prefilter, let alphabet = finder.alphabet else { return hasEscape }
+        guard hasEscape, let prefilter = finder.prefilter, let alphabet = finder.alphabet else {
+            return hasEscape
+        }
         return unsafe alphabet.hasEscape(near: prefilter, in: line)
     }
 
     /// Returns the spelling from which a line's matches are taken, or nil for the line itself.
     /// Base64 is decoded only if that gives more matches, so that a pattern can extract a token.
-    private mutating func spelling(
+    private func spelling(
         ofLine range: Range<Int>, in text: UnsafeRawBufferPointer, isMatch: Bool,
-        _ expansions: Zip2Sequence<[DecodedText], [Range<Int>]>
+        _ expansions: Zip2Sequence<[DecodedText], [Range<Int>]>, _ finder: inout LineFinder
     ) -> DecodedText? {
         let line = unsafe text.part(range)
-        var best = unsafe unescapedMatch(line, isMatch: isMatch)
+        var best = unsafe unescapedMatch(line, isMatch: isMatch, &finder)
         best?.maps.insert(SourceMap(droppingFirst: range.lowerBound), at: 0)
         for (expansion, place) in expansions where best == nil || needsMatches {
             var other = unsafe expansion.bytes[place].withUnsafeBytes { other -> DecodedText? in
                 guard other.count > 0, unsafe !other.elementsEqual(line) else { return nil }
-                let isMatch = unsafe hasMatchingLine(other)
-                return unsafe unescapedMatch(other, isMatch: isMatch)
+                let isMatch = unsafe finder.hasMatchingLine(other)
+                return unsafe unescapedMatch(other, isMatch: isMatch, &finder)
                     ?? (isMatch ? DecodedText(copying: other) : nil)
             }
             guard let bytes = other?.bytes else { continue }
             if isMatch || best != nil {
-                let count = unsafe matchRanges(in: best?.bytes ?? Array(line)).count
-                guard matchRanges(in: bytes).count > count else { continue }
+                let count = unsafe finder.matchRanges(in: best?.bytes ?? Array(line)).count
+                guard finder.matchRanges(in: bytes).count > count else { continue }
             }
             other?.encodings.formUnion(expansion.encodings)
             other?.maps.insert(
@@ -149,23 +131,27 @@ extension LineMatcher {
             best = other
         }
         // A decoded NUL must not turn a matching text into a binary one.
-        return isMatch && query.binary != .text && best?.bytes.contains(0) == true ? nil : best
+        return isMatch && detectsBinary && best?.bytes.contains(0) == true ? nil : best
     }
 
     /// Returns an unescaped spelling of a line that matches. Escapes are removed twice if the line
     /// has JSON within a string, or if nothing else matches.
-    private mutating func unescapedMatch(_ line: UnsafeRawBufferPointer, isMatch: Bool)
+    private func unescapedMatch(
+        _ line: UnsafeRawBufferPointer, isMatch: Bool, _ finder: inout LineFinder
+    )
         -> DecodedText?
     {
-        guard unsafe firstEscape(in: line, from: 0, isMatch: isMatch) != nil,
+        guard
+            unsafe firstEscape(in: line, from: 0, isMatch: isMatch, finder.significantEscapes)
+                != nil,
             let once = unsafe JSONEscapes.unescaped(line)
         else { return nil }
-        var match = unsafe once.withUnsafeBytes { unsafe hasMatchingLine($0) } ? once : nil
+        var match = unsafe once.withUnsafeBytes { unsafe finder.hasMatchingLine($0) } ? once : nil
         var isNested = false
         if let twice = unsafe once.withUnsafeBytes({ unsafe JSONEscapes.unescaped($0) }),
             unsafe match == nil && !isMatch || line.contains(#"{\""#.utf8)
                 || line.contains(#"[\""#.utf8),
-            unsafe twice.withUnsafeBytes({ unsafe hasMatchingLine($0) })
+            unsafe twice.withUnsafeBytes({ unsafe finder.hasMatchingLine($0) })
         {
             (match, isNested) = (twice, true)
         }
@@ -181,10 +167,11 @@ extension LineMatcher {
     }
 
     /// Returns the next escape that may hide a match, or become part of one if the text matches.
-    private mutating func firstEscape(
-        in text: UnsafeRawBufferPointer, from start: Int, isMatch: Bool
+    private func firstEscape(
+        in text: UnsafeRawBufferPointer, from start: Int, isMatch: Bool,
+        _ escapes: SignificantEscapes
     ) -> Int? {
-        let (escapes, checksLetters) = (finder.significantEscapes, isMatch && needsMatches)
+        let checksLetters = isMatch && needsMatches
         var next = start
         while let offset = unsafe JSONEscapes.first(
             in: text, from: next,
@@ -200,52 +187,5 @@ extension LineMatcher {
             next = end
         }
         return nil
-    }
-
-    mutating func hasMatchingLine(_ text: UnsafeRawBufferPointer) -> Bool {
-        guard query.endsLinesAtNUL, unsafe BinaryDetectionCutoff.firstNUL(in: text) != nil else {
-            return unsafe finder.count(in: text, upTo: 1) > 0
-        }
-        return unsafe text.map { $0 == 0 ? 10 : $0 }.withUnsafeBytes {
-            unsafe finder.count(in: $0, upTo: 1) > 0
-        }
-    }
-}
-
-/// The scalars whose JSON escapes can keep a pattern from matching. Lines without such an escape
-/// need not be unescaped.
-struct SignificantEscapes: Sendable {
-    /// One bit for each ASCII scalar. The last also stands for all other scalars.
-    private var bits: UInt128
-    private let hasWordAssertions: Bool
-
-    init(_ syntax: RegexAST) {
-        // A backslash may begin another escape, and NUL may end a line.
-        bits = 1 << 0x5c | 1
-        hasWordAssertions = syntax.hasWordAssertions
-        add(syntax)
-    }
-
-    private mutating func add(_ syntax: RegexAST) {
-        switch syntax {
-        case .empty, .look: break
-        case .scalars(let set):
-            for range in set.ranges.prefix(128) {
-                for scalar in min(range.lowerBound, 127)...min(range.upperBound, 127) {
-                    bits |= 1 << scalar
-                }
-            }
-        case .concatenation(let items), .alternation(let items): for item in items { add(item) }
-        case .repetition(let item, _, _, _): add(item)
-        }
-    }
-
-    /// Returns whether an escape matters, given its scalar and its last byte. Word boundaries are
-    /// wrong after an escape that ends in a letter or digit.
-    @inline(__always)
-    func contains(_ scalar: UInt32, _ last: UInt8) -> Bool {
-        // A line feed becomes a symbol outside ASCII.
-        bits &>> UInt128(scalar == 10 ? 127 : min(scalar, 127)) & 1 == 1
-            || hasWordAssertions && last != UInt8(ascii: "\"") && last != UInt8(ascii: "/")
     }
 }
