@@ -21,7 +21,7 @@ struct NodeStructureTests {
     private static let passive = [
         "context", "replica", "started", "directClientHandler", "replySizes", "indexer", "reporter",
         "gossipFilter", "memoryMonitor", "scripts", "isBatching", "isHoldingRequests",
-        "startupWait", "nextMaintenance",
+        "startupWait", "nextMaintenance", "peerBatches",
     ]
 
     /// The other components that need no call when a link or a session closes.
@@ -54,6 +54,7 @@ struct NodeStructureTests {
         arguments: ["linkDown", "sessionClosed"])
     func lifeCycle(_ method: String) {
         let declaration = Self.parts.filter { $0.path.hasSuffix("/Node.swift") }.flatMap(\.lines)
+            .prefix { $0 != "}" }
         let properties = declaration.compactMap { line -> String? in
             guard !line.hasPrefix("     "), !line.hasPrefix("    //") else { return nil }
             let words = line.split { $0 == " " || $0 == ":" }

@@ -198,13 +198,15 @@ struct IncomingMessage {
                 try decode(PublishReplyMessage.self), request, from: sender, &node.context)
         case .writeBatch:
             try require(
-                node.replica.handleWriteBatch(body, from: sender, epoch: epoch, &node.context))
+                node.peerBatches.handleWriteBatch(
+                    body, from: sender, epoch: epoch, &node.context, &node.replica))
         case .writeBatchReply:
             try require(
                 node.writes.handleWriteBatchReply(body, from: sender, &node.context, &node.replica))
         case .versionBatch:
             try require(
-                node.replica.handleReadBatch(body, from: sender, epoch: epoch, &node.context))
+                node.peerBatches.handleReadBatch(
+                    body, from: sender, epoch: epoch, &node.context, &node.replica))
         case .versionBatchReply:
             try require(
                 node.reads.handleVersionBatchReply(body, from: sender, &node.context, &node.replica)
@@ -217,8 +219,9 @@ struct IncomingMessage {
                 try decode(SubscribersReplyMessage.self), request, from: sender, &node.context)
         case .readBatch:
             try require(
-                node.replica.handleReadBatch(
-                    body, wantingValues: true, from: sender, epoch: epoch, &node.context))
+                node.peerBatches.handleReadBatch(
+                    body, wantingValues: true, from: sender, epoch: epoch, &node.context,
+                    &node.replica))
         case .readBatchReply:
             try require(
                 node.reads.handleReadBatchReply(body, from: sender, &node.context, &node.replica))
@@ -291,10 +294,12 @@ struct IncomingMessage {
         case .jobNotice: node.jobs.handle(try decode(JobNotice.self), node.context)
         case .prepareBatch:
             try require(
-                node.replica.handlePrepareBatch(body, from: sender, epoch: epoch, &node.context))
+                node.peerBatches.handlePrepareBatch(
+                    body, from: sender, epoch: epoch, &node.context, &node.replica))
         case .acceptBatch:
             try require(
-                node.replica.handleAcceptBatch(body, from: sender, epoch: epoch, &node.context))
+                node.peerBatches.handleAcceptBatch(
+                    body, from: sender, epoch: epoch, &node.context, &node.replica))
         case .forwardBatch:
             try require(
                 node.atomicCommands.proposer.handleForwardBatch(
@@ -306,7 +311,8 @@ struct IncomingMessage {
                     body, from: sender, &node.context, &node.replica))
         case .deltaBatch:
             try require(
-                node.replica.handleDeltaBatch(body, from: sender, epoch: epoch, &node.context))
+                node.peerBatches.handleDeltaBatch(
+                    body, from: sender, epoch: epoch, &node.context, &node.replica))
         case .deltaBaseMissing:
             _ = try decode(DeltaBaseMissingMessage.self)
             node.writes.resend(request, to: sender, &node.context, &node.replica)

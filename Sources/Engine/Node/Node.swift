@@ -26,7 +26,9 @@ package struct Node: ~Copyable {
     /// Coordinates reads.
     var reads: ReadPath
     /// Serves Swift clients that contact the owners of a key directly.
-    let directClientHandler = DirectClientHandler()
+    var directClientHandler = DirectClientHandler()
+    /// Serves the batched replica requests of peers.
+    var peerBatches = PeerBatchHandler()
     /// Runs atomic commands with Paxos (rules C1–C6).
     var atomicCommands: AtomicCommandCoordinator
     /// Runs MULTI blocks, scripts and commands on several keys.

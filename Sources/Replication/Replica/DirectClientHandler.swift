@@ -21,6 +21,8 @@ package struct DirectClientHandler {
 
     /// Batches the replies to one frame; empty between calls.
     private let outbox = Outbox(limit: .max)
+    /// A buffer that is reused for each batched frame.
+    private var spareBatch = ReplicaPrefetchBatch()
 
     package init() {}
 
@@ -28,7 +30,7 @@ package struct DirectClientHandler {
     ///
     /// - Parameter completed: how many of the frame's requests an earlier call served before it
     ///   paused.
-    package func handle(
+    package mutating func handle(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after completed: Int,
         for holder: MemoryHolder, output: inout IOBuffer, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -77,12 +79,12 @@ package struct DirectClientHandler {
         }
     }
 
-    private func handleWriteBatch(
+    private mutating func handleWriteBatch(
         _ body: UnsafeRawBufferPointer, epoch: UInt64, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) -> Progress {
-        var batch = replica.spareBatch.take()
-        defer { replica.spareBatch = batch }
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
         guard
             batch.append(records: body, maxItems: ClientRequestBatcher.maxItems, for: replica.store)
         else { return .invalid }
@@ -111,13 +113,13 @@ package struct DirectClientHandler {
         return .done
     }
 
-    private func handleReadBatch(
+    private mutating func handleReadBatch(
         _ body: UnsafeRawBufferPointer, epoch: UInt64, wantingValues: Bool, after completed: Int,
         for holder: MemoryHolder,
         _ output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Progress {
-        var batch = replica.spareBatch.take()
-        defer { replica.spareBatch = batch }
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
         guard
             batch.append(
                 keys: body, wantingValues: wantingValues, maxItems: ClientRequestBatcher.maxItems,

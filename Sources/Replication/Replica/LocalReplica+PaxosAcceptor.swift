@@ -88,4 +88,35 @@ extension LocalReplica {
         return ballot == promise && isOverdue && partitions.countsForQuorum(hash.partition)
             ? .supersededMayHaveHeld(promise) : .promised
     }
+
+    /// Makes a promise that counts towards a quorum, and returns the key's version. Returns nil if
+    /// the prepare is rejected or has to wait, or if this replica is recovering or not an owner.
+    mutating func promise(
+        _ prepare: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        sharing keyStorage: Key? = nil, _ context: inout NodeContext
+    ) -> Version? {
+        guard context.isOwner(of: hash.partition), !mustWait(prepare, hash) else { return nil }
+        let reply = readReply(key, store.read(key, hash), hash.partition, context)
+        guard !reply.isRecovering,
+            handlePrepare(
+                prepare, on: keyStorage ?? Key(Array(key)), hash, holding: reply.version, &context)
+        else { return nil }
+        return reply.version
+    }
+
+    /// Handles Paxos phase 2 for a record whose version is its ballot.
+    ///
+    /// - Parameter replies: The replies to forwarded commands. The proposer does not cache its own.
+    mutating func accept(
+        _ record: RecordView, _ hash: KeyHash, _ admission: WriteAdmission,
+        replies: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
+        _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        guard context.clock.observe(record.clock, at: context.now.wall) else {
+            return .refused(.clockSkew)
+        }
+        replyCache.store(replies, of: record.version, now: context.now.instant)
+        return merge(
+            record, hash, expected: nil, ballot: record.version, admission: admission, &context)
+    }
 }

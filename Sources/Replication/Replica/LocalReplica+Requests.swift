@@ -34,6 +34,17 @@ extension LocalReplica {
             admission: message.admission, isWeak: message.isWeak, &context)
     }
 
+    /// Merges a record whose version was assigned by another node or a client, after checking its
+    /// timestamp for clock skew.
+    mutating func mergeRemote(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
+        -> WriteCoordinator.Reply
+    {
+        guard context.clock.observe(record.clock, at: context.now.wall) else {
+            return .refused(.clockSkew)
+        }
+        return merge(record, hash, expected: nil, ballot: nil, &context)
+    }
+
     /// Serves a replica read. Returns the encoded reply body and the reply itself, which is nil if
     /// this node does not own the key.
     mutating func replicaRead(
@@ -146,5 +157,38 @@ extension LocalReplica {
         key.bytes.withUnsafeBytes { bytes in
             load(bytes, store.hash(of: bytes, partition: partition), &context).map(\.record)
         }
+    }
+
+    /// Appends the key's version or record to a batched reply and returns its state. Returns nil
+    /// and appends nothing if the read needs a separate `readReply` frame.
+    @inline(__always)
+    mutating func appendBatchedReply(
+        _ id: UInt64, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, wantsValue: Bool,
+        timestamp: HybridTimestamp, to outbox: Outbox, _ context: inout NodeContext
+    ) -> ReplicaReadReply.State? {
+        guard context.isOwner(of: hash.partition), !promises.isLocked(hash) else { return nil }
+        // Avoid loading or decompressing a value that is too large for a batched reply.
+        if wantsValue, store.hasColdValues || store.hasLargeCompressedValues,
+            store.find(key, hash)?.valueLength ?? 0 > ReadPath.maxFastPathValueSize
+        {
+            return nil
+        }
+        let record = wantsValue ? load(key, hash, &context) : store.read(key, hash)
+        guard let reply = fastReadReply(key, record, hash.partition, context) else { return nil }
+        if wantsValue, reply.state == .value, let record {
+            guard record.valueLength <= ReadPath.maxFastPathValueSize else { return nil }
+            outbox.add(
+                context.header(of: .readBatchReply, timestamp: timestamp), .readBatchReply, id,
+                record.encoded)
+        } else {
+            let version = reply.version
+            withUnsafeBytes(of: (version.clock.rawValue.littleEndian, version.origin.littleEndian))
+            {
+                _ = outbox.add(
+                    context.header(of: .versionBatchReply, timestamp: timestamp),
+                    .versionBatchReply, id, $0)
+            }
+        }
+        return reply.state
     }
 }

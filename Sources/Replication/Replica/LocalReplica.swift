@@ -28,8 +28,6 @@ package struct LocalReplica: ~Copyable {
     /// Replies to forwarded atomic commands, saved so that the forwarding node can obtain them if
     /// the proposer fails (rule C6).
     package var replyCache: ReplyCache
-    /// A buffer that is reused for each batched frame.
-    var spareBatch = ReplicaPrefetchBatch()
 
     /// Always nil. Works around very slow compilation; see `NodeContext.forceAddressOnly`.
     private let forceAddressOnly: (any Sendable)? = nil

@@ -1,0 +1,193 @@
+package import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// Serves batched frames, which carry many replica reads, writes, prepares or accepts of one peer.
+///
+/// Each item of a valid frame gets exactly one reply and never waits. `LocalReplica` decides the
+/// reply; this type decodes the items, checks their epoch and prefetches their records.
+package struct PeerBatchHandler {
+    /// A buffer that is reused for each frame. Its items point into the frame's body.
+    private var spareBatch = ReplicaPrefetchBatch()
+
+    package init() {}
+
+    /// Merges a batch of writes that a peer coordinates. Accepted writes are acknowledged in one
+    /// batch, and the others individually. Returns false if the frame is malformed.
+    package mutating func handleWriteBatch(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard let outbox = outbox(of: peer, context) else { return true }
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
+        guard batch.append(records: body, for: replica.store) else { return false }
+        for index in batch.indices {
+            let (id, hash, bytes) = batch.item(index, in: replica.store)
+            let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
+            let reply =
+                context.admits(epoch: epoch, for: hash.partition)
+                ? replica.mergeRemote(record, hash, &context) : .notOwner(epoch: context.epoch)
+            if case .accepted = reply {
+                outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
+            } else {
+                _ = context.send(WriteReplyMessage(reply), id, to: peer)
+            }
+        }
+        return true
+    }
+
+    /// Serves a peer's batch of version or value reads. Fast-path replies are batched, and the
+    /// others are sent individually. Returns false if the frame is malformed.
+    package mutating func handleReadBatch(
+        _ body: UnsafeRawBufferPointer, wantingValues: Bool = false, from peer: NodeID,
+        epoch: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard let outbox = outbox(of: peer, context) else { return true }
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
+        guard batch.append(keys: body, wantingValues: wantingValues, for: replica.store) else {
+            return false
+        }
+        for index in batch.indices {
+            let (id, hash, key) = batch.item(index, in: replica.store)
+            guard context.admits(epoch: epoch, for: hash.partition) else {
+                _ = context.send(ReadReplyMessage(nil), id, to: peer)
+                continue
+            }
+            let state = replica.appendBatchedReply(
+                id, key, hash, wantsValue: wantingValues, timestamp: context.clock.latest,
+                to: outbox, &context)
+            guard state == nil else { continue }
+            // An individual reply moves the read to the general path, where it can wait.
+            let reply =
+                context.isOwner(of: hash.partition)
+                ? replica.readReply(key, hash.partition, context) : nil
+            _ = context.send(ReadReplyMessage(reply), id, to: peer)
+        }
+        return true
+    }
+
+    /// Serves a batch of prepares. The versions of the promised keys are returned in one batch. Any
+    /// other item gets an empty `readReply`, after which the proposer repeats it on the general
+    /// path. Returns false if the frame is malformed.
+    package mutating func handlePrepareBatch(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard let outbox = outbox(of: peer, context) else { return true }
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
+        var reader = BatchItemReader(body)
+        while reader.remaining > 0 {
+            guard let id = reader.word() else { return false }
+            let start = reader
+            guard let key = reader.key(), PrepareBatchMessage.Suffix(from: &reader) != nil else {
+                return false
+            }
+            let hash = replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            batch.append(
+                id, RecordStore.Prefetch(hash, for: .version), bytes: reader.bytes(since: start))
+        }
+        for index in batch.indices {
+            let (id, hash, bytes) = batch.item(index, in: replica.store)
+            var item = BatchItemReader(bytes)
+            guard let key = item.key(), let suffix = PrepareBatchMessage.Suffix(from: &item),
+                context.admits(epoch: epoch, for: hash.partition),
+                let version = replica.promise(suffix.prepare, on: key, hash, &context)
+            else {
+                _ = context.send(ReadReplyMessage(nil), id, to: peer)
+                continue
+            }
+            withUnsafeBytes(of: (version.clock.rawValue.littleEndian, version.origin.littleEndian))
+            { _ = outbox.add(context.header(of: .versionBatchReply), .versionBatchReply, id, $0) }
+        }
+        return true
+    }
+
+    /// Merges a batch of accepts. Accepted records are acknowledged in one batch, and the others
+    /// individually. Returns false if the frame is malformed.
+    package mutating func handleAcceptBatch(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard let outbox = outbox(of: peer, context) else { return true }
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
+        var reader = BatchItemReader(body)
+        while reader.remaining > 0 {
+            guard let id = reader.word(), let record = reader.record(),
+                AcceptBatchMessage.Suffix(from: &reader) != nil
+            else { return false }
+            batch.append(
+                id, RecordStore.Prefetch(replica.store.hash(of: record), for: .write),
+                bytes: UnsafeRawBufferPointer(start: record.start, count: record.size))
+        }
+        for index in batch.indices {
+            let (id, hash, bytes) = batch.item(index, in: replica.store)
+            let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
+            let suffix = AcceptBatchMessage.Suffix(after: record)
+            serveAccept(id, record, hash, suffix, from: (peer, epoch, outbox), &context, &replica)
+        }
+        return true
+    }
+
+    /// Merges a batch of accepts whose values are deltas. Returns false if the frame is malformed.
+    package func handleDeltaBatch(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard let outbox = outbox(of: peer, context) else { return true }
+        let sender = (peer, epoch, outbox)
+        var (reader, rebuilt) = (BatchItemReader(body), ByteWriter(capacity: 16 << 10))
+        while reader.remaining > 0 {
+            guard let id = reader.word(), let item = DeltaBatchMessage.Item(from: &reader) else {
+                return false
+            }
+            let hash = replica.store.hash(
+                of: item.baseKey, partition: Slot(of: item.baseKey.bytes).partition)
+            guard let base = replica.load(item.baseKey, hash, &context), item.isBased(on: base)
+            else {
+                _ = context.send(DeltaBaseMissingMessage(), id, to: peer)
+                continue
+            }
+            guard item.rebuild(from: base, into: &rebuilt) else { return false }
+            let isValid = rebuilt.bytes.withUnsafeBytes { bytes in
+                guard let record = RecordView.validated(bytes, checkingCRC: false),
+                    record.size == bytes.count
+                else { return false }
+                serveAccept(
+                    id, record, replica.store.hash(of: record), item.suffix, from: sender, &context,
+                    &replica)
+                return true
+            }
+            guard isValid else { return false }
+        }
+        return true
+    }
+
+    /// Merges one accept of a batch, and replies.
+    @inline(__always)
+    private func serveAccept(
+        _ id: UInt64, _ record: RecordView, _ hash: KeyHash, _ suffix: AcceptBatchMessage.Suffix,
+        from sender: (id: NodeID, epoch: UInt64, outbox: Outbox), _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let reply =
+            context.admits(epoch: sender.epoch, for: hash.partition)
+            ? replica.accept(record, hash, suffix.admission, replies: suffix.replies, &context)
+            : .notOwner(epoch: context.epoch)
+        if case .accepted = reply {
+            sender.outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
+        } else {
+            _ = context.send(WriteReplyMessage(reply), id, to: sender.id)
+        }
+    }
+
+    /// Returns nil for a node that is no longer a peer, whose frames are ignored.
+    @inline(__always)
+    private func outbox(of peer: NodeID, _ context: borrowing NodeContext) -> Outbox? {
+        guard let index = context.peers.position(of: peer) else { return nil }
+        return context.peers.all[index].outbox
+    }
+}
