@@ -51,19 +51,15 @@ extension AtomicCommand {
         + streamCommands + consumerGroupCommands + geoCommands + hyperLogLogCommands + dumpCommands
         + JSONCommands.singleKey
 
-    private static let handlers: [String: Handler] = Dictionary(
-        uniqueKeysWithValues: commands.map { ($0.name, $0.handler) } + [
-            ("together", batchHandler), (CollectionUpload.commandName, uploadHandler),
-        ] + systemHandlers + computeHandlers)
-
-    package static func isKnown(_ name: String) -> Bool { handlers[name] != nil }
-
-    private static let readOnlyCommands = Set(
-        commands.filter { !$0.isWrite }.map(\.name) + [systemReadName, ComputeCommand.inspectName])
+    static let hiddenCommands: [CommandDefinition] =
+        systemCommands + computeCommands + [
+            .hidden(batchName, batchHandler), .hidden(CollectionUpload.commandName, uploadHandler),
+            trimmedEntryRemoval,
+        ]
 
     /// Whether the command can modify the value. A write command may still turn out to change
     /// nothing.
-    package var mayWrite: Bool { !Self.readOnlyCommands.contains(name) && !isCollectionRead }
+    package var mayWrite: Bool { definition?.isWrite ?? !isCollectionRead }
 
     /// Applies the command to the value and returns the reply. An error reply leaves the value
     /// unchanged.
@@ -84,14 +80,14 @@ extension AtomicCommand {
     {
         if let reply = apply(toChunksOf: &value, context) { return reply }
         if let reply = apply(toLinesOf: &value, context) { return reply }
-        if name != "together" { value?.parse() }
+        if !isBatch { value?.parse() }
         return apply(to: &value, context)
     }
 
     /// Runs the command's handler on the entire value and enforces the maximum value size. This is
     /// the fallback when no fast path applies.
     func applyToAllElements(of value: inout StoredValue?, _ context: Context) -> CommandReply {
-        guard let handler = Self.handlers[name] else {
+        guard let handler = definition?.handler else {
             return .error("ERR '\(name)' is not a single-key command")
         }
         var changed = value
@@ -99,7 +95,7 @@ extension AtomicCommand {
             let reply = try handler(&changed, CommandArguments(arguments), context)
             try changed?.checkSize(context, replacing: value)
             // Each command of a batch has been checked by itself.
-            if name != "together" { try reply.checkSize(context.maxReplySize) }
+            if !isBatch { try reply.checkSize(context.maxReplySize) }
             value = changed
             return reply
         } catch {

@@ -30,27 +30,27 @@ package enum ReadExtent: Hashable, Sendable {
     /// - Parameter command: A command without its key. For a command with several keys, only the
     ///   name matters.
     package init?(of command: AtomicCommand) {
-        switch command.name {
-        case "smembers", "hgetall", "hkeys", "hvals", "dump", "get", "mget", "getex", "getdel",
-            "getset", "json.get", "json.mget":
-            self = .all
-        case "lrange", "zrevrange", "zrange", "zrangebyscore", "zrevrangebyscore", "zrangebylex",
-            "zrevrangebylex":
-            self = command.rankRange ?? command.limit(after: "limit", offset: 2) ?? .unknown
-        case "xrange", "xrevrange": self = command.limit(after: "count", offset: 1) ?? .unknown
-        case "hscan", "sscan", "zscan":
-            guard let limit = command.limit(after: "count", offset: 1) else { return nil }
-            self = limit
-        case "srandmember", "hrandfield", "zrandmember", "lpop", "rpop", "spop", "zpopmin",
-            "zpopmax":
-            guard let count = command.integer(at: 1) else { return nil }
-            self = .atMost(Int(clamping: count.magnitude))
-        case "sunion", "sinter", "sdiff", "zunion", "zinter", "zdiff", "sort", "sort_ro", "xread",
-            "geosearch", "georadius_ro", "georadiusbymember_ro":
-            self = .unknown
-        default:
+        guard let definition = command.definition else {
             guard command.isCollectionRead else { return nil }
             self = .page
+            return
+        }
+        switch definition.elements {
+        case .listing: self = .all
+        case _ where definition.traits.contains(.returnsValue): self = .all
+        case _ where definition.traits.contains(.returnsSelection): self = .unknown
+        case .random, .pop:
+            guard let count = command.integer(at: 1) else { return nil }
+            self = .atMost(Int(clamping: count.magnitude))
+        case _ where definition.isWrite: return nil
+        case .ranks, .range:
+            self = command.rankRange ?? command.limit(after: "limit", offset: 2) ?? .unknown
+        case .scoreRange, .lexRange: self = command.limit(after: "limit", offset: 2) ?? .unknown
+        case .idRange: self = command.limit(after: "count", offset: 1) ?? .unknown
+        case .scan:
+            guard let limit = command.limit(after: "count", offset: 1) else { return nil }
+            self = limit
+        default: return nil
         }
     }
 
@@ -87,7 +87,7 @@ extension AtomicCommand {
     }
 
     fileprivate var rankRange: ReadExtent? {
-        guard !name.hasSuffix("byscore"), position(of: "byscore") == nil,
+        guard position(of: "byscore") == nil,
             let start = integer(at: 1), let stop = integer(at: 2)
         else { return nil }
         return .ranks(start, stop)

@@ -186,7 +186,7 @@ extension PendingCall {
     /// Whether the call may be applied twice. A computation's lease and fence make its steps safe.
     var isRepeatable: Bool {
         guard !isRead, case .atomic(_, let command) = request else { return isRead }
-        return ComputeCommand(command.arguments) != nil || command.name == "json.get"
+        return ComputeCommand(command.arguments) != nil || command.name == Client.pathReadName
     }
 
     /// Turns a `set` into an idempotent retry of the attempt with this version. Has no effect on

@@ -7,15 +7,10 @@ extension TransactionContext {
     /// database prefix.
     func refusal(ofScriptCommand command: [[UInt8]]) -> CommandReply? {
         guard let permissions else { return nil }
-        let name = String(decoding: command[0], as: UTF8.self).lowercasedKeyword
-        guard let access = Self.access[name], let arity = Self.arities[name] else {
-            return .error("ERR '\(name)' is not allowed in a transaction or script")
-        }
-        guard arity < 0 ? command.count >= -arity : command.count == arity else {
-            return .error("ERR wrong number of arguments for '\(name)' command")
-        }
-        guard let operation = access.operation(command, database: database) else {
-            return .error("ERR unknown subcommand of '\(name)'")
+        let definition: CommandDefinition
+        do { definition = try Self.definition(of: command) } catch { return .error(error.text) }
+        guard let operation = definition.access.operation(command, database: database) else {
+            return .error("ERR unknown subcommand of '\(definition.name)'")
         }
         return permissions.rights.denial(of: operation).map {
             .error("ERR ACL failure in script: " + $0.message(user: permissions.user))
@@ -33,10 +28,7 @@ extension TransactionContext {
     mutating func withListing<Result>(
         matching pattern: [UInt8], for command: String, _ body: (inout VisibleKeys) -> Result
     ) throws(CommandFailure) -> Result {
-        guard let rule = Self.access[command]?.rule else {
-            preconditionFailure("\(command) is not a command of a transaction")
-        }
-        let scope = permissions?.rights.scope(for: rule)
+        let scope = permissions?.rights.scope(for: CommandDefinition.rule(of: command))
         let glob = RedisGlob.simplified(pattern)
         if let text = RedisGlob.lengthError(glob) { throw CommandFailure(text: text) }
         let id = VisibleKeys.ID(selection: .matching(glob, database: database), command: command)

@@ -4,34 +4,18 @@ import GrepvineDistCore
 /// only a few elements. Such a command runs on a temporary unchunked collection that holds those
 /// elements, and the result is written back to the chunks.
 extension AtomicCommand {
-    private static let hashCommandNames = names(
-        of: hashCommands + hashFieldCommands + hashExpireCommands)
-    private static let setCommandNames = names(of: setCommands)
-    private static let sortedSetCommandNames = names(of: sortedSetCommands)
-
-    /// Returns the names of the given commands plus DUMP, which also needs a collection's elements.
-    private static func names(of commands: [CommandDefinition]) -> Set<String> {
-        Set(commands.map(\.name) + ["dump"])
-    }
-
     /// Applies the command to a chunked hash, set or sorted set. If it needs chunks that are not
     /// loaded, they are listed in `StoredValue.missingChunks` and the reply must be ignored.
-    func apply(toTable value: inout StoredValue?, _ context: Context) -> CommandReply? {
-        guard let type = value?.contentType else { return nil }
-        let known =
-            switch type {
-            case .chunkedHash: Self.hashCommandNames
-            case .chunkedSet: Self.setCommandNames
-            default: Self.sortedSetCommandNames
-            }
-        guard known.contains(name) else { return nil }
+    func apply(toTable value: inout StoredValue?, _ access: ElementAccess, _ context: Context)
+        -> CommandReply
+    {
         value?.parse()
         guard var table = value.flatMap({ ChunkedTable(of: $0) }) else {
             return .error("ERR the value is corrupt: its chunk index is invalid")
         }
         var loadedChunks = LoadedChunks(value?.availableChunks ?? AvailableChunks())
-        guard let reply = apply(to: &table, &loadedChunks, context) else {
-            return apply(toEntire: table, in: &value, context)
+        guard let reply = apply(to: &table, &loadedChunks, access, context) else {
+            return apply(toEntire: &value, size: table.byName.bytes, context)
         }
         if loadedChunks.missing.isEmpty, table.hasStagedChunks {
             table.commit(to: &value, &loadedChunks)
@@ -45,41 +29,36 @@ extension AtomicCommand {
 
     /// Applies the command to the chunks that it accesses. Returns nil if it needs all elements.
     private func apply(
-        to table: inout ChunkedTable, _ loadedChunks: inout LoadedChunks, _ context: Context
+        to table: inout ChunkedTable, _ loadedChunks: inout LoadedChunks, _ access: ElementAccess,
+        _ context: Context
     ) -> CommandReply? {
-        switch name {
-        case "hlen" where arguments.count == 1, "scard" where arguments.count == 1,
-            "zcard" where arguments.count == 1:
-            return .count(table.byName.elements)
-        case "hscan", "sscan", "zscan": return scan(table, &loadedChunks, context)
-        case "spop", "srandmember", "hrandfield", "zrandmember":
-            return pick(from: &table, &loadedChunks, context)
+        switch access {
+        case .count: return .count(table.byName.elements)
+        case .scan: return scan(table, &loadedChunks, context)
+        case .random: return pick(from: &table, &loadedChunks, context)
         default: break
         }
-        if table.type == .sortedSet { return apply(toSortedSet: &table, &loadedChunks, context) }
-        guard let names = accessedElements else { return nil }
+        if table.type == .sortedSet {
+            return apply(toSortedSet: &table, &loadedChunks, access, context)
+        }
+        guard let names = accessedElements(access) else { return nil }
         return apply(toElements: names, of: &table, &loadedChunks, context)
     }
 
     /// The fields or members that the command accesses, or nil if it accesses the entire
     /// collection.
-    private var accessedElements: [[UInt8]]? {
-        switch name {
-        case "hget", "hexists", "hstrlen", "hsetnx", "hincrby", "hincrbyfloat":
-            return Array(arguments.dropFirst().prefix(1))
-        case "hmget", "hdel", "sadd", "srem", "sismember", "smismember":
-            return Array(arguments.dropFirst())
-        case "hset", "hmset":
-            return stride(from: 1, to: arguments.count, by: 2).map { arguments[$0] }
-        case "hgetall", "hkeys", "hvals", "smembers", "dump": return nil
-        default:
-            // The remaining hash commands take `FIELDS NUMFIELDS FIELD…`.
+    private func accessedElements(_ access: ElementAccess) -> [[UInt8]]? {
+        switch access {
+        case .one: return Array(arguments.dropFirst().prefix(1))
+        case .each, .several, .values: return Array(arguments.dropFirst())
+        case .pairs: return stride(from: 1, to: arguments.count, by: 2).map { arguments[$0] }
+        case .fields(let step):
             let position = arguments.firstIndex {
                 String(decoding: $0.prefix(16), as: UTF8.self).uppercasedKeyword == "FIELDS"
             }
             guard let position else { return [] }
-            let step = name == "hsetex" ? 2 : 1
             return stride(from: position + 2, to: arguments.count, by: step).map { arguments[$0] }
+        default: return nil
         }
     }
 
@@ -196,7 +175,7 @@ extension AtomicCommand {
         guard loadedChunks.missing.isEmpty else { return .null }
         var subset = picked.isEmpty ? nil : StoredValue(picked, table.type)
         let reply = applyToAllElements(of: &subset, context)
-        if name == "spop", subset == nil {
+        if mayWrite, subset == nil {
             for (index, text) in remainders.reversed() { table.byName.stage(index, to: text) }
         }
         return reply
@@ -204,12 +183,8 @@ extension AtomicCommand {
 
     /// Loads all chunks and runs the command on the reassembled collection. This is the fallback
     /// for all other commands.
-    private func apply(
-        toEntire table: ChunkedTable, in value: inout StoredValue?, _ context: Context
-    ) -> CommandReply {
-        guard table.byName.bytes <= ChunkedList.maxLoadSize else {
-            return Self.loadLimitError(table.byName.bytes)
-        }
+    func apply(toEntire value: inout StoredValue?, size: Int, _ context: Context) -> CommandReply {
+        guard size <= ChunkedList.maxLoadSize else { return Self.loadLimitError(size) }
         guard let before = value?.reassembled() else { return .null }
         var all: StoredValue? = before
         let reply = apply(to: &all, context)

@@ -4,19 +4,15 @@ package import GrepvineDistCore
 ///
 /// If the text of the collection has no escapes and no expiry times, the strings of the reply are
 /// ranges of that text, and a front end can encode them without decoding the collection.
-package enum CollectionListing {
+package enum CollectionListing: Sendable {
     case fieldsAndValues, fields, values, members
 
     /// Returns nil for any other command.
     package init?(_ command: AtomicCommand) {
-        guard command.arguments.count == 1 else { return nil }
-        switch command.name {
-        case "hgetall": self = .fieldsAndValues
-        case "hkeys": self = .fields
-        case "hvals": self = .values
-        case "smembers": self = .members
-        default: return nil
-        }
+        guard command.arguments.count == 1,
+            case .listing(let listing)? = command.definition?.elements
+        else { return nil }
+        self = listing
     }
 
     /// The type of the collection that the command lists.

@@ -8,17 +8,18 @@ extension AtomicCommand {
     /// command needs the entire collection to be decoded.
     func apply(toLinesOf value: inout StoredValue?, _ context: Context) -> CommandReply? {
         guard let type = value?.contentType else { return createCollection(&value, context) }
-        guard type.isCollection else { return nil }
-        if value?.isEdited == true, let reply = edit(&value, type, context) { return reply }
+        guard type.isCollection, let definition, definition.collection == type,
+            definition.accepts(arguments: arguments.count + 1), let access = definition.elements
+        else { return nil }
+        if value?.isEdited == true, let reply = edit(&value, access, context) { return reply }
         guard let text = value?.lines, text.last == CollectionTextCodec.lineFeed else { return nil }
         switch type {
-        case .list: return applyToList(&value, text, context)
-        case .sortedSet: return applyToSortedSet(&value, text, context)
-        case .set where name == "scard" && arguments.count == 1:
-            return .count(CollectionTextCodec.count(text))
+        case .list: return applyToList(&value, text, access, context)
+        case .sortedSet: return applyToSortedSet(&value, text, access, context)
+        case .set where access == .count: return .count(CollectionTextCodec.count(text))
         default: break
         }
-        guard let name = singleElement(of: type) else { return nil }
+        guard let name = singleElement(access) else { return nil }
         let line = CollectionTextCodec.line(of: name, in: text) ?? text.count..<text.count
         return apply(to: line, of: text, in: &value, context)
     }
@@ -26,11 +27,11 @@ extension AtomicCommand {
     /// Applies one command of a batch to a `CollectionEditOverlay`, which records changed elements
     /// without rewriting the collection's text. Returns nil if that is not possible.
     private func edit(
-        _ value: inout StoredValue?, _ type: ContentType, _ context: Context
+        _ value: inout StoredValue?, _ access: ElementAccess, _ context: Context
     ) -> CommandReply? {
         let perElementCommands =
-            singleElement(of: type).map { [(name: $0, operation: self)] }
-            ?? perElementCommands(of: type)
+            singleElement(access).map { [(name: $0, operation: self)] }
+            ?? perElementCommands(access)
         // An upper bound on the bytes that the command can add, allowing for escaping and for the
         // decimal form of scores.
         let maxGrowth = 2 * size + 64 * arguments.count
@@ -54,18 +55,17 @@ extension AtomicCommand {
 
     /// Splits the command into one command per element, whose integer replies are summed. Returns
     /// an empty array if it cannot be split.
-    private func perElementCommands(of type: ContentType) -> [(
+    private func perElementCommands(_ access: ElementAccess) -> [(
         name: [UInt8], operation: AtomicCommand
     )] {
-        switch (type, name) {
-        case (.hash, "hdel"), (.set, "sadd"), (.set, "srem"), (.sortedSet, "zrem"):
-            arguments.dropFirst().map { ($0, AtomicCommand([arguments[0], $0])) }
-        case (.hash, "hset") where arguments.count % 2 == 1:
+        switch access {
+        case .each: arguments.dropFirst().map { ($0, AtomicCommand([arguments[0], $0])) }
+        case .pairs(countsNew: true) where arguments.count % 2 == 1:
             stride(from: 1, to: arguments.count, by: 2).map {
                 (arguments[$0], AtomicCommand([arguments[0], arguments[$0], arguments[$0 + 1]]))
             }
         // ZADD without options.
-        case (.sortedSet, "zadd")
+        case .scores(isIncrement: false)
         where (try? ZAddArguments(arguments)).map({ 1 + 2 * $0.pairs.count }) == arguments.count:
             stride(from: 1, to: arguments.count, by: 2).map {
                 (
@@ -78,17 +78,13 @@ extension AtomicCommand {
     }
 
     /// Returns the only field or member that the command accesses, or nil if it may access others.
-    private func singleElement(of type: ContentType) -> [UInt8]? {
-        switch (type, name) {
-        case (.hash, "hget"), (.hash, "hexists"), (.hash, "hstrlen"), (.hash, "hdel"),
-            (.set, "sadd"), (.set, "srem"), (.set, "sismember"), (.sortedSet, "zscore"),
-            (.sortedSet, "zrem"):
-            arguments.count == 2 ? arguments[1] : nil
-        case (.hash, "hset"), (.hash, "hsetnx"), (.hash, "hincrby"), (.hash, "hincrbyfloat"):
-            arguments.count == 3 ? arguments[1] : nil
-        case (.sortedSet, "zincrby"): arguments.count == 3 ? arguments[2] : nil
-        // ZADD with one member and at most one option.
-        case (.sortedSet, "zadd"): (3...4).contains(arguments.count) ? arguments.last : nil
+    private func singleElement(_ access: ElementAccess) -> [UInt8]? {
+        switch access {
+        case .one: arguments[1]
+        case .each: arguments.count == 2 ? arguments[1] : nil
+        case .pairs(countsNew: true): arguments.count == 3 ? arguments[1] : nil
+        // One member and at most one option.
+        case .scores: arguments.count <= 4 ? arguments.last : nil
         default: nil
         }
     }
@@ -97,9 +93,10 @@ extension AtomicCommand {
     /// can edit its lines without decoding it.
     private func createCollection(_ value: inout StoredValue?, _ context: Context) -> CommandReply?
     {
-        let isFirst =
-            arguments.count == 2 && name == "sadd" || arguments.count == 3 && name == "hset"
-        guard isFirst || arguments.count == 3 && name == "zadd" else { return nil }
+        switch (definition?.elements, arguments.count) {
+        case (.each, 2), (.pairs(countsNew: true), 3), (.scores(isIncrement: false), 3): break
+        default: return nil
+        }
         let reply = applyToAllElements(of: &value, context)
         value = value.map { StoredValue($0.bytes, $0.contentType) }
         return reply
@@ -130,22 +127,19 @@ extension AtomicCommand {
     }
 
     private func applyToList(
-        _ value: inout StoredValue?, _ text: [UInt8], _ context: Context
+        _ value: inout StoredValue?, _ text: [UInt8], _ access: ElementAccess, _ context: Context
     ) -> CommandReply? {
-        switch name {
-        case "llen" where arguments.count == 1: return .count(CollectionTextCodec.count(text))
-        case "rpush" where arguments.count > 1, "rpushx" where arguments.count > 1,
-            "lpush" where arguments.count > 1, "lpushx" where arguments.count > 1:
-            let isAtHead = arguments[0][0] == UInt8(ascii: "l")
+        switch access {
+        case .count: return .count(CollectionTextCodec.count(text))
+        case .push(let isAtHead):
             let new = arguments.dropFirst().map { CollectionElement($0) }
             let lines = CollectionTextCodec.encode(isAtHead ? new.reversed() : new)
             guard text.count + lines.count <= context.maxValueSize else { return nil }
             let count = CollectionTextCodec.count(text) + new.count
             value?.edit { $0.insert(contentsOf: lines, at: isAtHead ? 0 : $0.count) }
             return .count(count)
-        case "lpop", "rpop":
-            return pop(atHead: name == "lpop", from: &value, text, context)
-        case "ltrim" where arguments.count == 3:
+        case .pop(let atHead): return pop(atHead: atHead, from: &value, text, context)
+        case .trim:
             guard let lines = lines(from: 1, of: text) else { return nil }
             if lines.isEmpty {
                 value = nil
@@ -153,7 +147,7 @@ extension AtomicCommand {
                 value?.edit { $0 = Array($0[lines]) }
             }
             return .ok
-        case "lrange" where arguments.count == 3:
+        case .ranks(isReversed: false):
             guard let lines = lines(from: 1, of: text) else { return nil }
             return apply(
                 to: lines, of: text, in: &value, context, as: [arguments[0]] + Self.fullRange)

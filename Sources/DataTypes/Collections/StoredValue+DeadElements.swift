@@ -21,6 +21,17 @@ extension StoredValue {
 }
 
 extension AtomicCommand {
-    /// A command that rewrites a stream's `trimmedChunk`. No entry can have its ID.
-    package static let removalOfTrimmedEntries = AtomicCommand("xdel", "0-0")
+    /// A command that rewrites a stream's `trimmedChunk`.
+    package static let removalOfTrimmedEntries = AtomicCommand(trimmedEntryRemoval.name)
+
+    static let trimmedEntryRemoval = CommandDefinition.hidden(" compact", traits: .removes) {
+        (value, _, _) throws(CommandFailure) in
+        var stream = try StreamValue(value)
+        guard stream.trimmedInFirstChunk > 0 else { return .ok }
+        // The lowest ID selects the first chunk.
+        try stream.prepare([.lowest])
+        stream.dropTrimmedEntries()
+        stream.store(in: &value)
+        return .ok
+    }
 }

@@ -5,17 +5,24 @@ extension AtomicCommand {
     static let hashCommands: [CommandDefinition] = [
         .writes(
             "hset", -4, "hash",
-            "Sets the values of hash fields and returns the number of new fields."
+            "Sets the values of hash fields and returns the number of new fields.",
+            traits: [.fast, .keyspaceEvent], access: .write, elements: .pairs(countsNew: true)
         ) {
             (value, arguments, context) throws(CommandFailure) in
             .count(try setFields(&value, arguments, context))
         },
-        .writes("hmset", -4, "hash", "Sets the values of hash fields and returns OK.") {
+        .writes(
+            "hmset", -4, "hash", "Sets the values of hash fields and returns OK.", traits: .fast,
+            access: .write, elements: .pairs(countsNew: false)
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             _ = try setFields(&value, arguments, context)
             return .ok
         },
-        .writes("hsetnx", 4, "hash", "Sets a hash field only if it does not exist.") {
+        .writes(
+            "hsetnx", 4, "hash", "Sets a hash field only if it does not exist.", traits: .fast,
+            access: .write, elements: .one
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             var fields = try fields(value, context)
             let name = try arguments[1]
@@ -24,12 +31,17 @@ extension AtomicCommand {
             store(fields, .hash, in: &value)
             return .flag(true)
         },
-        .reads("hget", 3, "hash", "Returns the value of a hash field.") {
+        .reads(
+            "hget", 3, "hash", "Returns the value of a hash field.", traits: .fast, elements: .one
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             let name = try arguments[1]
             return reply(try fields(value, context).first { $0.name == name })
         },
-        .reads("hmget", -3, "hash", "Returns the values of the given hash fields.") {
+        .reads(
+            "hmget", -3, "hash", "Returns the values of the given hash fields.", traits: .fast,
+            elements: .values
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             let fields = try fields(value, context)
             let lookup = ElementNameIndex(fields, expectedLookups: arguments.count)
@@ -38,44 +50,63 @@ extension AtomicCommand {
                     reply(lookup.position(of: name, in: fields).map { fields[$0] })
                 })
         },
-        .reads("hgetall", 2, "hash", "Returns all fields and values of a hash.") {
+        .reads(
+            "hgetall", 2, "hash", "Returns all fields and values of a hash.",
+            elements: .listing(.fieldsAndValues)
+        ) {
             (value, _, context) throws(CommandFailure) in
             .map(try fields(value, context).flatMap { [.bytes($0.name), .bytes($0.value ?? [])] })
         },
-        .reads("hkeys", 2, "hash", "Returns all field names of a hash.") {
+        .reads(
+            "hkeys", 2, "hash", "Returns all field names of a hash.", elements: .listing(.fields)
+        ) {
             (value, _, context) throws(CommandFailure) in
             .array(try fields(value, context).map { .bytes($0.name) })
         },
-        .reads("hvals", 2, "hash", "Returns all values of a hash.") {
+        .reads("hvals", 2, "hash", "Returns all values of a hash.", elements: .listing(.values)) {
             (value, _, context) throws(CommandFailure) in
             .array(try fields(value, context).map { .bytes($0.value ?? []) })
         },
-        .reads("hlen", 2, "hash", "Returns the number of fields in a hash.") {
+        .reads(
+            "hlen", 2, "hash", "Returns the number of fields in a hash.", traits: .fast, access: [],
+            elements: .count
+        ) {
             (value, _, context) throws(CommandFailure) in .count(try fields(value, context).count)
         },
-        .reads("hexists", 3, "hash", "Checks whether a hash field exists.") {
+        .reads(
+            "hexists", 3, "hash", "Checks whether a hash field exists.", traits: .fast, access: [],
+            elements: .one
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             let name = try arguments[1]
             return .flag(try fields(value, context).contains { $0.name == name })
         },
-        .reads("hstrlen", 3, "hash", "Returns the length of a hash field's value.") {
+        .reads(
+            "hstrlen", 3, "hash", "Returns the length of a hash field's value.", traits: .fast,
+            access: [], elements: .one
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             let name = try arguments[1]
             return .count(try fields(value, context).first { $0.name == name }?.value?.count ?? 0)
         },
-        .reads("hscan", -3, "hash", "Iterates over the fields and values of a hash.") {
+        .reads(
+            "hscan", -3, "hash", "Iterates over the fields and values of a hash.", elements: .scan
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             try scan(try fields(value, context), arguments) {
                 [.bytes($0.name), .bytes($0.value ?? [])]
             }
         },
-        .reads("hrandfield", -2, "hash", "Returns random fields of a hash.") {
+        .reads("hrandfield", -2, "hash", "Returns random fields of a hash.", elements: .random) {
             (value, arguments, context) throws(CommandFailure) in
             try randomElements(try fields(value, context), arguments, context) {
                 .bytes($0.value ?? [])
             }
         },
-        .writes("hdel", -3, "hash", "Deletes fields from a hash.") {
+        .writes(
+            "hdel", -3, "hash", "Deletes fields from a hash.", traits: [.fast, .removes],
+            access: .write, elements: .each
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             var fields = try fields(value, context)
             let names = Set(arguments.rest(1))
@@ -85,7 +116,10 @@ extension AtomicCommand {
             store(fields, .hash, in: &value)
             return .count(before - fields.count)
         },
-        .writes("hincrby", 4, "hash", "Increments a hash field by an integer.") {
+        .writes(
+            "hincrby", 4, "hash", "Increments a hash field by an integer.", traits: .fast,
+            elements: .one
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             var field: StoredValue?
             let (name, step) = (try arguments[1], try arguments.integer(2))
@@ -103,7 +137,10 @@ extension AtomicCommand {
             store(fields, .hash, in: &value)
             return sum
         },
-        .writes("hincrbyfloat", 4, "hash", "Increments a hash field by a floating-point number.") {
+        .writes(
+            "hincrbyfloat", 4, "hash", "Increments a hash field by a floating-point number.",
+            traits: .fast, elements: .one
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             let name = try arguments[1]
             var fields = try fields(value, context)
@@ -121,7 +158,10 @@ extension AtomicCommand {
             store(fields, .hash, in: &value)
             return .bytes(sum)
         },
-        .writes("hpersist", -5, "hash", "Removes the expiry of hash fields.") {
+        .writes(
+            "hpersist", -5, "hash", "Removes the expiry of hash fields.",
+            traits: [.fast, .removes], access: .write, elements: .fields(step: 1)
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             var fields = try fields(value, context)
             let replies = try replyPerField(arguments, from: 1, in: fields) { position in
@@ -131,7 +171,10 @@ extension AtomicCommand {
             if !fields.isEmpty { store(fields, .hash, in: &value) }
             return replies
         },
-        .reads("httl", -5, "hash", "Returns the time to live of hash fields in seconds.") {
+        .reads(
+            "httl", -5, "hash", "Returns the time to live of hash fields in seconds.",
+            traits: .fast, elements: .fields(step: 1)
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             let fields = try fields(value, context)
             return try replyPerField(arguments, from: 1, in: fields) { position in
@@ -142,7 +185,8 @@ extension AtomicCommand {
         },
         .reads(
             "hexpiretime", -5, "hash",
-            "Returns the expiry of hash fields as a Unix time in seconds."
+            "Returns the expiry of hash fields as a Unix time in seconds.", traits: .fast,
+            elements: .fields(step: 1)
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let fields = try fields(value, context)
@@ -152,7 +196,8 @@ extension AtomicCommand {
         },
         .reads(
             "hpexpiretime", -5, "hash",
-            "Returns the expiry of hash fields as a Unix time in milliseconds."
+            "Returns the expiry of hash fields as a Unix time in milliseconds.", traits: .fast,
+            elements: .fields(step: 1)
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let fields = try fields(value, context)
@@ -160,7 +205,10 @@ extension AtomicCommand {
                 fields[position].expiry?.milliseconds ?? -1
             }
         },
-        .reads("hpttl", -5, "hash", "Returns the time to live of hash fields in milliseconds.") {
+        .reads(
+            "hpttl", -5, "hash", "Returns the time to live of hash fields in milliseconds.",
+            traits: .fast, elements: .fields(step: 1)
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             let fields = try fields(value, context)
             return try replyPerField(arguments, from: 1, in: fields) { position in
@@ -175,7 +223,10 @@ extension AtomicCommand {
         ("hexpireat", "EXAT", "a Unix time in seconds"),
         ("hpexpireat", "PXAT", "a Unix time in milliseconds"),
     ].map { name, unit, time in
-        .writes(name, -6, "hash", "Sets the expiry of hash fields as \(time).") {
+        .writes(
+            name, -6, "hash", "Sets the expiry of hash fields as \(time).",
+            traits: [.fast, .mayRemove], access: .write, elements: .fields(step: 1)
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             try expireFields(&value, arguments, unit, context)
         }

@@ -4,7 +4,8 @@ extension AtomicCommand {
     /// The commands that read or write hash fields and also change their expiry or delete them.
     static let hashFieldCommands: [CommandDefinition] = [
         .writes(
-            "hsetex", -6, "hash", "Sets hash fields and, optionally, their expiry."
+            "hsetex", -6, "hash", "Sets hash fields and, optionally, their expiry.", traits: .fast,
+            access: .write, elements: .fields(step: 2)
         ) {
             (value, arguments, context) throws(CommandFailure) in
             var fields = try fields(value, context)
@@ -48,7 +49,8 @@ extension AtomicCommand {
         },
         .writes(
             "hgetex", -5, "hash",
-            "Returns the values of hash fields and optionally sets or removes their expiry."
+            "Returns the values of hash fields and optionally sets or removes their expiry.",
+            traits: [.fast, .readsBack], elements: .fields(step: 1)
         ) {
             (value, arguments, context) throws(CommandFailure) in
             var fields = try fields(value, context)
@@ -72,8 +74,10 @@ extension AtomicCommand {
             }
             return .array(replies)
         },
-        .writes("hgetdel", -5, "hash", "Returns the values of hash fields and deletes the fields.")
-        {
+        .writes(
+            "hgetdel", -5, "hash", "Returns the values of hash fields and deletes the fields.",
+            traits: [.fast, .removes], elements: .fields(step: 1)
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             var fields = try fields(value, context)
             let names = try fieldArguments(arguments, 1)

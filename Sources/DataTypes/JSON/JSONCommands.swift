@@ -8,17 +8,27 @@ enum JSONCommands {
     private typealias Context = AtomicCommand.Context
 
     static let singleKey: [CommandDefinition] = [
-        .reads("json.get", -2, "json", "Returns the values at paths of a JSON document.", get),
-        .writes("json.set", -4, "json", "Sets the values at a path of a JSON document.", set),
-        .writes("json.del", -2, "json", "Deletes the values at a path of a JSON document.", delete),
-        .writes("json.merge", 4, "json", "Applies a merge patch to the values at a path.", merge),
-        .writes("json.numincrby", 4, "json", "Adds to the numbers at a JSON path.", increment),
+        .reads(
+            "json.get", -2, "json", "Returns the values at paths of a JSON document.",
+            traits: [.returnsValue, .clientRequest], work: .search, get),
+        .writes(
+            "json.set", -4, "json", "Sets the values at a path of a JSON document.",
+            traits: .clientRequest, work: .rewrite, set),
+        .writes(
+            "json.del", -2, "json", "Deletes the values at a path of a JSON document.",
+            traits: [.removes, .clientRequest], work: .rewrite, delete),
+        .writes(
+            "json.merge", 4, "json", "Applies a merge patch to the values at a path.",
+            traits: .clientRequest, work: .rewrite, merge),
+        .writes(
+            "json.numincrby", 4, "json", "Adds to the numbers at a JSON path.",
+            traits: .clientRequest, work: .rewrite, increment),
     ]
 
-    static let multiKey = [
-        MultiKeyCommand(
+    static let multiKey: [CommandDefinition] = [
+        .multiKey(
             "json.mget", -3, (1, -2, 1), "json", "Returns the values at a path of several keys.",
-            write: false, getMany)
+            write: false, traits: .returnsValue, getMany)
     ]
 
     /// The limits on the paths of one JSON.GET, each of which scans the document.
@@ -57,7 +67,7 @@ enum JSONCommands {
         return .bytes(text)
     }
 
-    private static let getMany: MultiKeyCommand.Handler = {
+    private static let getMany: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let path = try JSONPathArgument(try arguments[arguments.count - 1], transaction.context)
         let (keys, limit) = (arguments.rest(1).dropLast(), transaction.context.maxReplySize)

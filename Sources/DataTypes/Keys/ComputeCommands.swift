@@ -2,16 +2,15 @@ package import GrepvineDistCore
 
 /// The atomic commands of get-or-compute (design decision 0096).
 extension AtomicCommand {
-    static let computeHandlers: [(String, Handler)] = [
-        (ComputeCommand.inspectName, computeHandler), (ComputeCommand.fillName, computeHandler),
-        (ComputeCommand.leaseName, computeHandler),
+    static let computeCommands: [CommandDefinition] = [
+        .hidden(ComputeCommand.inspectName, write: false, computeHandler),
+        .hidden(ComputeCommand.fillName, computeHandler),
+        .hidden(ComputeCommand.leaseName, computeHandler),
     ]
 
     /// Whether the command, which gave this reply, has deleted its key or would have deleted it.
     package func isDelete(replying reply: CommandReply) -> Bool {
-        guard name == "together" else {
-            return name == "del" || name == "unlink" || name == "getdel"
-        }
+        guard isBatch else { return definition?.traits.contains(.deletesKey) == true }
         return reply != .null && batchedCommands?.contains { $0.isDelete(replying: .ok) } == true
     }
 

@@ -27,41 +27,66 @@ enum ExpiryArgument {
 extension AtomicCommand {
     /// The commands that read or change the expiry of a key.
     static let expiryCommands: [CommandDefinition] = [
-        .writes("expire", -3, "generic", "Sets a key's time to live in seconds.") {
+        .writes(
+            "expire", -3, "generic", "Sets a key's time to live in seconds.",
+            traits: [.fast, .removes], access: .write
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             try expire(&value, arguments, "EX", context)
         },
-        .writes("pexpire", -3, "generic", "Sets a key's time to live in milliseconds.") {
+        .writes(
+            "pexpire", -3, "generic", "Sets a key's time to live in milliseconds.",
+            traits: [.fast, .removes], access: .write
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             try expire(&value, arguments, "PX", context)
         },
-        .writes("expireat", -3, "generic", "Sets a key's expiry as a Unix time in seconds.") {
+        .writes(
+            "expireat", -3, "generic", "Sets a key's expiry as a Unix time in seconds.",
+            traits: [.fast, .removes], access: .write
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             try expire(&value, arguments, "EXAT", context)
         },
-        .writes("pexpireat", -3, "generic", "Sets a key's expiry as a Unix time in milliseconds.") {
+        .writes(
+            "pexpireat", -3, "generic", "Sets a key's expiry as a Unix time in milliseconds.",
+            traits: [.fast, .removes], access: .write
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             try expire(&value, arguments, "PXAT", context)
         },
-        .writes("persist", 2, "generic", "Removes the expiry of a key.") {
+        .writes(
+            "persist", 2, "generic", "Removes the expiry of a key.", traits: [.fast, .removes],
+            access: .write
+        ) {
             (value, _, _) throws(CommandFailure) in
             guard value?.expiry != nil else { return .flag(false) }
             value?.expiry = nil
             return .flag(true)
         },
-        .reads("ttl", 2, "generic", "Returns a key's time to live in seconds.") {
+        .reads(
+            "ttl", 2, "generic", "Returns a key's time to live in seconds.", traits: .fast,
+            route: .ttl(milliseconds: false)
+        ) {
             (value, _, context) throws(CommandFailure) in
             timeToLive(of: value, context.now) { $0.roundedToSeconds }
         },
-        .reads("pttl", 2, "generic", "Returns a key's time to live in milliseconds.") {
+        .reads(
+            "pttl", 2, "generic", "Returns a key's time to live in milliseconds.", traits: .fast,
+            route: .ttl(milliseconds: true)
+        ) {
             (value, _, context) throws(CommandFailure) in timeToLive(of: value, context.now) { $0 }
         },
-        .reads("expiretime", 2, "generic", "Returns a key's expiry as a Unix time in seconds.") {
+        .reads(
+            "expiretime", 2, "generic", "Returns a key's expiry as a Unix time in seconds.",
+            traits: .fast, route: .expiryTime(milliseconds: false)
+        ) {
             (value, _, _) throws(CommandFailure) in
             timeToLive(of: value, WallTime(milliseconds: 0)) { $0.roundedToSeconds }
         },
         .reads(
-            "pexpiretime", 2, "generic", "Returns a key's expiry as a Unix time in milliseconds."
+            "pexpiretime", 2, "generic", "Returns a key's expiry as a Unix time in milliseconds.",
+            traits: .fast, route: .expiryTime(milliseconds: true)
         ) {
             (value, _, _) throws(CommandFailure) in
             timeToLive(of: value, WallTime(milliseconds: 0)) { $0 }
@@ -69,7 +94,7 @@ extension AtomicCommand {
         .writes(
             "getex", -2, "string",
             "Returns the string value of a key and optionally sets or removes its expiry.",
-            getAndExpire),
+            traits: [.fast, .removes, .returnsValue, .readsBack], getAndExpire),
     ]
 
     /// Returns the time from `now` until the key expires, −2 if the key does not exist, or −1 if it

@@ -2,10 +2,10 @@ import GrepvineDistCore
 
 /// The multi-key commands that set, rename, copy or move keys of any type.
 extension TransactionContext {
-    static let keyCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let keyCommands: [CommandDefinition] = [
+        .multiKey(
             "msetnx", -3, (1, -1, 2), "string",
-            "Sets several keys atomically, only if none of them exists."
+            "Sets several keys atomically, only if none of them exists.", access: (.write, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
             try arguments.requirePairs()
@@ -16,16 +16,18 @@ extension TransactionContext {
             if isFree { try setAll(&transaction, arguments) }
             return .flag(isFree)
         },
-        MultiKeyCommand(
-            "rename", 3, (1, 2, 1), "generic", "Renames a key, overwriting the destination."
+        .multiKey(
+            "rename", 3, (1, 2, 1), "generic", "Renames a key, overwriting the destination.",
+            access: (.readWrite, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
             try move(&transaction, arguments)
             return .ok
         },
-        MultiKeyCommand(
+        .multiKey(
             "renamenx", 3, (1, 2, 1), "generic",
-            "Renames a key only if the destination does not exist."
+            "Renames a key only if the destination does not exist.", traits: .fast,
+            access: (.readWrite, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
             guard try transaction.stored(try arguments[1]) != nil else { throw noSuchKey }
@@ -33,8 +35,9 @@ extension TransactionContext {
             try move(&transaction, arguments)
             return .flag(true)
         },
-        MultiKeyCommand(
-            "copy", -3, (1, 2, 1), "generic", "Copies the value of a key to another key."
+        .multiKey(
+            "copy", -3, (1, 2, 1), "generic", "Copies the value of a key to another key.",
+            access: (.read, .write), reach: .databaseOption
         ) {
             (transaction, arguments) throws(CommandFailure) in
             var target = try arguments[2]
@@ -52,7 +55,10 @@ extension TransactionContext {
             }
             return .flag(try copy(&transaction, from: try arguments[1], to: target, isReplacing))
         },
-        MultiKeyCommand("move", 3, (1, 1, 1), "generic", "Moves a key to another database.") {
+        .multiKey(
+            "move", 3, (1, 1, 1), "generic", "Moves a key to another database.", traits: .fast,
+            reach: .targetDatabase
+        ) {
             (transaction, arguments) throws(CommandFailure) in
             let source = try arguments[1]
             let target = try key(source, movedTo: try arguments[2])

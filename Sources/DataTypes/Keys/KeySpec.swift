@@ -29,17 +29,9 @@ package struct KeySpec: Hashable, Sendable {
         Array(fixed(in: count)) + movable.positions(in: count, argument)
     }
 
-    /// Returns the positions of all keys and of patterns that name keys, as in `SORT a BY weight:*
-    /// GET name:*`.
-    package func allWithPatterns(in arguments: [[UInt8]]) -> [Int] {
-        all(in: arguments.count) { arguments[$0] } + Self.patternPositions(in: arguments)
-    }
-
     /// Returns the positions of the patterns of SORT and SORT_RO that name keys.
     static func patternPositions(in arguments: [[UInt8]]) -> [Int] {
-        let name = String(decoding: arguments[0], as: UTF8.self).lowercasedKeyword
-        guard name.hasPrefix("sort") else { return [] }
-        return MovableKeys.optionValues(in: 2..<max(2, arguments.count)) { arguments[$0] }
+        MovableKeys.optionValues(in: 2..<max(2, arguments.count)) { arguments[$0] }
             .filter { ["BY", "GET"].contains($0.option) }.map(\.position)
             .filter { arguments[$0].contains(UInt8(ascii: "*")) }
     }

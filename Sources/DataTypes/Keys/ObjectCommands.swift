@@ -2,10 +2,15 @@ import GrepvineDistCore
 
 /// The OBJECT and MEMORY commands, whose key follows a subcommand.
 extension TransactionContext {
-    static let objectCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let objectCommands: [CommandDefinition] = [
+        .multiKey(
             "object", -2, (2, 2, 1), "generic",
-            "Returns the encoding or the reference count of a key's value.", write: false
+            "Returns the encoding or the reference count of a key's value.", write: false,
+            access: ([], []),
+            subcommands: [
+                Subcommands("encoding refcount", [.keyspace, .read]),
+                Subcommands("help", .keyspace),
+            ]
         ) {
             (transaction, arguments) throws(CommandFailure) in
             let subcommand = try arguments.option(1)
@@ -28,10 +33,10 @@ extension TransactionContext {
                         + " REFCOUNT are supported")
             }
         },
-        MultiKeyCommand(
+        .multiKey(
             "memory", -2, (2, 2, 1), "server",
-            "Estimates the memory that a key uses on one replica (MEMORY USAGE).",
-            write: false
+            "Estimates the memory that a key uses on one replica (MEMORY USAGE).", write: false,
+            access: ([], []), subcommands: [Subcommands("usage", .read)]
         ) {
             (transaction, arguments) throws(CommandFailure) in
             guard try arguments.option(1) == "USAGE" else {

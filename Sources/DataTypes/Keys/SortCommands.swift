@@ -2,15 +2,18 @@ import GrepvineDistCore
 
 /// The SORT and SORT_RO commands.
 extension TransactionContext {
-    static let sortingCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let sortingCommands: [CommandDefinition] = [
+        .multiKey(
             "sort", -2, (1, 1, 1), "generic",
             "Sorts the elements of a list, set or sorted set, and returns or stores them.",
-            movable: .afterStore(from: 2),
-            sort),
-        MultiKeyCommand(
+            movable: .afterStore(from: 2), traits: [.dangerous, .returnsSelection],
+            categories: [.write, .set, .sortedSet, .list], access: (.read, .write),
+            reach: .keyPatterns, sort),
+        .multiKey(
             "sort_ro", -2, (1, 1, 1), "generic",
-            "Returns the sorted elements of a list, set or sorted set.", write: false
+            "Returns the sorted elements of a list, set or sorted set.", write: false,
+            traits: [.dangerous, .returnsSelection], categories: [.read, .set, .sortedSet, .list],
+            reach: .keyPatterns
         ) {
             (transaction, arguments) throws(CommandFailure) in
             guard !(try SortOptions(arguments).isStored) else { throw .syntax }
@@ -56,7 +59,7 @@ extension TransactionContext {
         }
     }
 
-    private static let sort: MultiKeyCommand.Handler = {
+    private static let sort: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let options = try SortOptions(arguments)
         try transaction.prepare(inputs: [try arguments[1]])

@@ -27,9 +27,10 @@ extension AtomicCommand {
             || name == Self.reservedSystemWriteName
     }
 
-    static let systemHandlers: [(String, Handler)] = [
-        (systemReadName, systemReadHandler), (systemWriteName, systemWriteHandler),
-        (reservedSystemWriteName, systemWriteHandler),
+    static let systemCommands: [CommandDefinition] = [
+        .hidden(systemReadName, write: false, systemReadHandler),
+        .hidden(systemWriteName, systemWriteHandler),
+        .hidden(reservedSystemWriteName, traits: .removes, systemWriteHandler),
     ]
 
     /// Replies with the value and its expiry time (0 for none), or null.

@@ -4,28 +4,24 @@ import GrepvineDistCore
 /// and occasionally the adjacent chunk. `ChunkedTableCommands.swift` handles hashes, sets and
 /// sorted sets.
 extension AtomicCommand {
-    /// The names of the list commands plus DUMP, which also reads the elements.
-    private static let listCommandNames = Set(listCommands.map(\.name) + ["dump"])
-
     /// Applies the command to a chunked collection. Returns nil if the command needs no special
     /// handling for chunks.
     ///
     /// If it needs chunks that are not loaded, they are listed in `StoredValue.missingChunks`,
     /// nothing else changes, and the reply must be ignored.
     func apply(toChunksOf value: inout StoredValue?, _ context: Context) -> CommandReply? {
-        guard let type = value?.contentType, type.isChunked else { return nil }
-        if type.isChunkedTable { return apply(toTable: &value, context) }
         // Stream commands handle chunks themselves.
-        if type == .chunkedStream { return nil }
-        guard Self.listCommandNames.contains(name) else { return nil }
+        guard let type = value?.contentType, type.isChunked, type != .chunkedStream,
+            let access = elementAccess(in: type.unchunked)
+        else { return nil }
+        if type.isChunkedTable { return apply(toTable: &value, access, context) }
         value?.parse()
         guard var list = value.flatMap({ ChunkedList(of: $0) }) else {
             return .error("ERR the list is corrupt: its chunk index is invalid")
         }
-        switch (name, arguments.count) {
-        case ("llen", _): return .count(list.count)
-        case ("lpush", 2...), ("lpushx", 2...), ("rpush", 2...), ("rpushx", 2...):
-            let isAtHead = arguments[0][0] == UInt8(ascii: "l")
+        switch (access, arguments.count) {
+        case (.count, _): return .count(list.count)
+        case (.push(let isAtHead), 2...):
             let new = arguments.dropFirst().map { CollectionElement($0) }
             let lines = CollectionTextCodec.encode(isAtHead ? new.reversed() : new)
             do throws(CommandFailure) { try StoredValue.checkElements(in: lines, context) } catch {
@@ -40,32 +36,30 @@ extension AtomicCommand {
             }
             value?.replace(with: .list(list))
             return .count(list.count)
-        case ("lpop", 1), ("rpop", 1): return pop(1, from: &list, in: &value, context)
-        case ("lpop", 2...), ("rpop", 2...):
-            guard let count = Int64(decimal: arguments[1]), count > 0 else { break }
-            return pop(Int(clamping: count), from: &list, in: &value, context)
-        case ("lrange", 3...):
+        case (.pop(let atHead), _):
+            guard let count = arguments.count > 1 ? Int64(decimal: arguments[1]) : 1, count > 0
+            else { break }
+            return pop(Int(clamping: count), atHead: atHead, from: &list, in: &value, context)
+        case (.ranks(isReversed: false), 3...):
             guard let first = Int64(decimal: arguments[1]), let last = Int64(decimal: arguments[2])
             else {
                 break
             }
             return range(Self.clampedRange(first, last, of: list.count), of: list, &value, context)
-        case ("lindex", 2...):
+        case (.index, 2...):
             guard let index = Int64(decimal: arguments[1]) else { break }
             let elements = range(
                 Self.clampedRange(index, index, of: list.count), of: list, &value, context)
             if case .error = elements { return elements }
             return elements.elements.first ?? .null
-        case ("ltrim", 3...):
+        case (.trim, 3...):
             guard let first = Int64(decimal: arguments[1]), let last = Int64(decimal: arguments[2])
             else {
                 break
             }
             return trim(&list, to: Self.clampedRange(first, last, of: list.count), &value)
-        case ("lset", _), ("linsert", _), ("lrem", _), ("lpos", _):
-            return search(list, in: &value, context)
-        case ("dump", _): return dump(list, in: &value, context)
-        default: break
+        case (.search(let action), _): return search(list, to: action, in: &value, context)
+        default: return apply(toEntire: &value, size: list.bytes, context)
         }
         // The arguments are invalid or select nothing, so the reply is the same for every list.
         var anyList: StoredValue? = StoredValue([CollectionTextCodec.lineFeed], .list)
@@ -73,9 +67,9 @@ extension AtomicCommand {
     }
 
     private func pop(
-        _ count: Int, from list: inout ChunkedList, in value: inout StoredValue?, _ context: Context
+        _ count: Int, atHead: Bool, from list: inout ChunkedList, in value: inout StoredValue?,
+        _ context: Context
     ) -> CommandReply {
-        let atHead = name == "lpop"
         let needed = list.chunks(covering: count, atHead: atHead)
         let bytes = needed.dropLast().reduce(0) { $0 + $1.bytes }
         guard bytes <= ChunkedList.maxLoadSize else { return Self.loadLimitError(bytes) }
@@ -165,15 +159,6 @@ extension AtomicCommand {
         var subset: StoredValue? = StoredValue(text, .list)
         let arguments = ["lrange", "\(first)", "\(last)"].map { Array($0.utf8) }
         return AtomicCommand(arguments).apply(to: &subset, context)
-    }
-
-    private func dump(
-        _ list: ChunkedList, in value: inout StoredValue?, _ context: Context
-    ) -> CommandReply {
-        guard list.bytes <= ChunkedList.maxLoadSize else { return Self.loadLimitError(list.bytes) }
-        guard let text = value?.reassembledText(list) else { return .null }
-        var all: StoredValue? = StoredValue(text, .list)
-        return applyToAllElements(of: &all, context)
     }
 
     static func loadLimitError(_ bytes: Int) -> CommandReply {

@@ -5,17 +5,18 @@ import GrepvineDistCore
 extension AtomicCommand {
     /// Implements LSET, LINSERT, LREM and LPOS.
     func search(
-        _ list: ChunkedList, in value: inout StoredValue?, _ context: Context
+        _ list: ChunkedList, to action: ElementAccess.ListSearch, in value: inout StoredValue?,
+        _ context: Context
     ) -> CommandReply {
         var parts = ListParts(list, loaded: value?.availableChunks ?? AvailableChunks())
         do throws(CommandFailure) {
             let arguments = CommandArguments(arguments)
             let reply =
-                switch name {
-                case "lset": try Self.set(in: &parts, arguments, context)
-                case "linsert": try Self.insert(into: &parts, arguments, context)
-                case "lrem": try Self.remove(from: &parts, arguments, context)
-                default: try Self.positions(in: parts, arguments)
+                switch action {
+                case .replace: try Self.set(in: &parts, arguments, context)
+                case .insert: try Self.insert(into: &parts, arguments, context)
+                case .remove: try Self.remove(from: &parts, arguments, context)
+                case .locate: try Self.positions(in: parts, arguments)
                 }
             if let changed = parts.changedList { changed.store(in: &value) }
             return reply

@@ -3,40 +3,64 @@ import GrepvineDistCore
 extension AtomicCommand {
     /// The single-key list commands.
     static let listCommands: [CommandDefinition] = [
-        .writes("lpush", -3, "list", "Prepends elements to a list.") {
+        .writes(
+            "lpush", -3, "list", "Prepends elements to a list.", traits: .fast, access: .write,
+            elements: .push(atHead: true)
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             try push(&value, arguments, atHead: true)
         },
-        .writes("rpush", -3, "list", "Appends elements to a list.") {
+        .writes(
+            "rpush", -3, "list", "Appends elements to a list.", traits: [.fast, .keyspaceEvent],
+            access: .write, elements: .push(atHead: false)
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             try push(&value, arguments, atHead: false)
         },
-        .writes("lpushx", -3, "list", "Prepends elements to a list only if the list exists.") {
+        .writes(
+            "lpushx", -3, "list", "Prepends elements to a list only if the list exists.",
+            traits: .fast, access: .write, elements: .push(atHead: true)
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             value == nil ? .count(0) : try push(&value, arguments, atHead: true)
         },
-        .writes("rpushx", -3, "list", "Appends elements to a list only if the list exists.") {
+        .writes(
+            "rpushx", -3, "list", "Appends elements to a list only if the list exists.",
+            traits: .fast, access: .write, elements: .push(atHead: false)
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             value == nil ? .count(0) : try push(&value, arguments, atHead: false)
         },
-        .writes("lpop", -2, "list", "Removes and returns the first elements of a list.") {
+        .writes(
+            "lpop", -2, "list", "Removes and returns the first elements of a list.",
+            traits: [.fast, .removes], elements: .pop(atHead: true)
+        ) {
             (value, arguments, _) throws(CommandFailure) in try pop(&value, arguments, atHead: true)
         },
-        .writes("rpop", -2, "list", "Removes and returns the last elements of a list.") {
+        .writes(
+            "rpop", -2, "list", "Removes and returns the last elements of a list.",
+            traits: [.fast, .removes], elements: .pop(atHead: false)
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             try pop(&value, arguments, atHead: false)
         },
-        .reads("llen", 2, "list", "Returns the length of a list.") {
+        .reads(
+            "llen", 2, "list", "Returns the length of a list.", traits: .fast, access: [],
+            elements: .count
+        ) {
             (value, _, _) throws(CommandFailure) in .count(try elements(value, .list).count)
         },
-        .reads("lrange", 4, "list", "Returns the elements of a list in a range of indexes.") {
+        .reads(
+            "lrange", 4, "list", "Returns the elements of a list in a range of indexes.",
+            elements: .ranks(isReversed: false)
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             let elements = try elements(value, .list)
             let positions = clampedRange(
                 try arguments.integer(1), try arguments.integer(2), of: elements.count)
             return .array(elements[positions].map { .bytes($0.name) })
         },
-        .reads("lindex", 3, "list", "Returns the list element at an index.") {
+        .reads("lindex", 3, "list", "Returns the list element at an index.", elements: .index) {
             (value, arguments, _) throws(CommandFailure) in
             let elements = try elements(value, .list)
             guard let resolveIndex = resolveIndex(try arguments.count(1), of: elements.count) else {
@@ -45,9 +69,12 @@ extension AtomicCommand {
             return .bytes(elements[resolveIndex].name)
         },
         .reads(
-            "lpos", -3, "list", "Returns the indexes of matching elements in a list.", findPositions
-        ),
-        .writes("lset", 4, "list", "Replaces the list element at an index.") {
+            "lpos", -3, "list", "Returns the indexes of matching elements in a list.",
+            elements: .search(.locate), work: .search, findPositions),
+        .writes(
+            "lset", 4, "list", "Replaces the list element at an index.", access: .write,
+            elements: .search(.replace)
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             var elements = try elements(value, .list)
             guard value != nil else { throw CommandFailure(text: "ERR no such key") }
@@ -59,7 +86,8 @@ extension AtomicCommand {
             return .ok
         },
         .writes(
-            "linsert", 5, "list", "Inserts an element before or after another element of a list."
+            "linsert", 5, "list", "Inserts an element before or after another element of a list.",
+            access: .write, elements: .search(.insert), work: .search
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let side = try arguments.option(1)
@@ -76,7 +104,10 @@ extension AtomicCommand {
             store(elements, .list, in: &value)
             return .count(elements.count)
         },
-        .writes("lrem", 4, "list", "Removes occurrences of an element from a list.") {
+        .writes(
+            "lrem", 4, "list", "Removes occurrences of an element from a list.", traits: .removes,
+            access: .write, elements: .search(.remove), work: .search
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             var elements = try elements(value, .list)
             let (count, name) = (try arguments.count(1), try arguments[2])
@@ -92,7 +123,10 @@ extension AtomicCommand {
             if elements.count < before { store(elements, .list, in: &value) }
             return .count(before - elements.count)
         },
-        .writes("ltrim", 4, "list", "Trims a list to a range of indexes.") {
+        .writes(
+            "ltrim", 4, "list", "Trims a list to a range of indexes.", traits: .removes,
+            access: .write, elements: .trim
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             let elements = try elements(value, .list)
             let retained = clampedRange(
@@ -113,11 +147,11 @@ extension AtomicCommand {
     /// The fast path for RPUSH and LPUSH on a list that is already parsed. Returns the new length,
     /// or nil if the command must run through its regular handler.
     func push(to value: inout StoredValue?, _ context: Context) -> Int? {
-        guard arguments.count > 1, value != nil, let last = arguments[0].last,
-            last == UInt8(ascii: "h"), ["rpush", "lpush"].contains(name)
+        guard arguments.count > 1, value?.contentType == .list,
+            case .push(let atHead)? = definition?.elements
         else { return nil }
         return value?.push(
-            arguments.dropFirst().map { CollectionElement($0) }, atHead: name == "lpush",
+            arguments.dropFirst().map { CollectionElement($0) }, atHead: atHead,
             within: context.maxValueSize)
     }
 

@@ -2,31 +2,33 @@ import GrepvineDistCore
 
 /// The commands that move elements between lists, and the blocking pops.
 extension TransactionContext {
-    static let listCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let listCommands: [CommandDefinition] = [
+        .multiKey(
             "rpoplpush", 3, (1, 2, 1), "list",
-            "Moves the last element of a list to the head of another list."
+            "Moves the last element of a list to the head of another list.",
+            access: (.readWrite, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
             try moveElement(&transaction, from: arguments[1], "rpop", to: arguments[2], "lpush")
         },
-        MultiKeyCommand(
+        .multiKey(
             "lmove", 5, (1, 2, 1), "list",
-            "Pops an element from one end of a list and pushes it onto another list."
+            "Pops an element from one end of a list and pushes it onto another list.",
+            access: (.readWrite, .write)
         ) { (transaction, arguments) throws(CommandFailure) in
             try moveElement(&transaction, arguments)
         },
-        MultiKeyCommand(
+        .multiKey(
             "brpoplpush", 4, (1, 2, 1), "list",
-            "Like RPOPLPUSH, but blocks until an element is available.",
-            blocking: .lastArgument
+            "Like RPOPLPUSH, but blocks until an element is available.", blocking: .lastArgument,
+            access: (.readWrite, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
             try moveElement(&transaction, from: arguments[1], "rpop", to: arguments[2], "lpush")
         },
-        MultiKeyCommand(
+        .multiKey(
             "blmove", 6, (1, 2, 1), "list", "Like LMOVE, but blocks until an element is available.",
-            blocking: .lastArgument
+            blocking: .lastArgument, access: (.readWrite, .write)
         ) { (transaction, arguments) throws(CommandFailure) in
             try moveElement(&transaction, arguments)
         },
@@ -38,18 +40,19 @@ extension TransactionContext {
             "Pops the last element of the first non-empty list, blocking until there is one."),
         blockingPop(
             "bzpopmin", "zpopmin", "sortedset",
-            "Pops the member with the lowest score, blocking until there is one."),
+            "Pops the member with the lowest score, blocking until there is one.", traits: .fast),
         blockingPop(
             "bzpopmax", "zpopmax", "sortedset",
-            "Pops the member with the highest score, blocking until there is one."),
+            "Pops the member with the highest score, blocking until there is one.", traits: .fast),
     ]
 
     /// Defines a blocking command that pops from the first non-empty key and replies with the key's
     /// name and the popped element.
     private static func blockingPop(
-        _ name: String, _ popCommand: String, _ group: String, _ summary: String
-    ) -> MultiKeyCommand {
-        MultiKeyCommand(name, -3, (1, -2, 1), group, summary, blocking: .lastArgument) {
+        _ name: String, _ popCommand: String, _ group: String, _ summary: String,
+        traits: CommandTraits = []
+    ) -> CommandDefinition {
+        .multiKey(name, -3, (1, -2, 1), group, summary, blocking: .lastArgument, traits: traits) {
             (transaction, arguments) throws(CommandFailure) in
             for key in arguments.rest(1).dropLast() {
                 let reply = transaction.perform([Array(popCommand.utf8), key])

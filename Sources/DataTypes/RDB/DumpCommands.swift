@@ -2,7 +2,10 @@ import GrepvineDistCore
 
 extension AtomicCommand {
     static let dumpCommands: [CommandDefinition] = [
-        .reads("dump", 2, "generic", "Returns the value of a key serialised in RDB format.") {
+        .reads(
+            "dump", 2, "generic", "Returns the value of a key serialised in RDB format.",
+            traits: .returnsValue, elements: .all
+        ) {
             (value, _, _) throws(CommandFailure) in
             guard let value else { return .null }
             guard let dump = RedisDump.encoded(value) else {
@@ -11,10 +14,12 @@ extension AtomicCommand {
             return .bytes(dump)
         },
         .writes(
-            "restore", -4, "generic", "Creates a key from a value serialised by DUMP.", restore),
+            "restore", -4, "generic", "Creates a key from a value serialised by DUMP.",
+            traits: .dangerous, access: .write, restore),
         .writes(
             "restore-asking", -4, "generic",
-            "Same as RESTORE. MIGRATE sends it from a server in cluster mode.", restore),
+            "Same as RESTORE. MIGRATE sends it from a server in cluster mode.", traits: .dangerous,
+            access: .write, restore),
     ]
 
     /// The maximum size in bytes of a value that RESTORE decodes. The node serves nothing else

@@ -1,13 +1,18 @@
 import GrepvineDistCore
 
+/// A way to combine sets or sorted sets.
+enum SetOperation { case union, intersection, difference }
+
 /// The multi-key set commands.
 extension TransactionContext {
-    static let setCommands: [MultiKeyCommand] = setMoves + setOperations
+    static let setCommands: [CommandDefinition] = setMoves + setOperations
 
-    private static let setMoves: [MultiKeyCommand] =
+    private static let setMoves: [CommandDefinition] =
         [
-            MultiKeyCommand("smove", 4, (1, 2, 1), "set", "Moves a member from one set to another.")
-            {
+            .multiKey(
+                "smove", 4, (1, 2, 1), "set", "Moves a member from one set to another.",
+                traits: .fast, access: (.readWrite, .write)
+            ) {
                 (transaction, arguments) throws(CommandFailure) in
                 let member = try arguments[3]
                 guard try transaction.kind(of: try arguments[1]) != nil else { return .integer(0) }
@@ -20,22 +25,26 @@ extension TransactionContext {
             }
         ]
 
-    private static let setOperations: [MultiKeyCommand] =
+    private static let setOperations: [CommandDefinition] =
         [
-            ("sinter", "Computes the intersection of sets."),
-            ("sunion", "Computes the union of sets."),
-            ("sdiff", "Computes the difference between the first set and the others."),
-        ].flatMap { (name: String, summary: String) -> [MultiKeyCommand] in
+            ("sinter", .intersection, "Computes the intersection of sets."),
+            ("sunion", .union, "Computes the union of sets."),
+            ("sdiff", .difference, "Computes the difference between the first set and the others."),
+        ].flatMap {
+            (name: String, operation: SetOperation, summary: String) -> [CommandDefinition] in
             [
-                MultiKeyCommand(name, -2, (1, -1, 1), "set", summary, write: false) {
-                    (transaction, arguments) throws(CommandFailure) in
-                    .set(try combine(&transaction, name, arguments.rest(1)).map { .bytes($0) })
-                },
-                MultiKeyCommand(
-                    name + "store", -3, (1, -1, 1), "set", summary + " Stores the result in a key."
+                .multiKey(
+                    name, -2, (1, -1, 1), "set", summary, write: false, traits: .returnsSelection
                 ) {
                     (transaction, arguments) throws(CommandFailure) in
-                    let members = try combine(&transaction, name, arguments.rest(2))
+                    .set(try combine(&transaction, operation, arguments.rest(1)).map { .bytes($0) })
+                },
+                .multiKey(
+                    name + "store", -3, (1, -1, 1), "set", summary + " Stores the result in a key.",
+                    access: (.write, .read)
+                ) {
+                    (transaction, arguments) throws(CommandFailure) in
+                    let members = try combine(&transaction, operation, arguments.rest(2))
                     var value: StoredValue?
                     AtomicCommand.store(members.map { CollectionElement($0) }, .set, in: &value)
                     try transaction.set(try arguments[1], to: value)
@@ -47,7 +56,8 @@ extension TransactionContext {
     /// Returns the intersection, difference or union of sets, with the members in order of first
     /// occurrence.
     private static func combine(
-        _ transaction: inout TransactionContext, _ name: String, _ keys: ArraySlice<[UInt8]>
+        _ transaction: inout TransactionContext, _ operation: SetOperation,
+        _ keys: ArraySlice<[UInt8]>
     ) throws(CommandFailure) -> [[UInt8]] {
         try transaction.prepare(inputs: Array(keys))
         var members: [Key] = []
@@ -56,16 +66,16 @@ extension TransactionContext {
             let elements = try AtomicCommand.elements(try transaction.value(of: key), .set)
             // A `Key` is hashed faster than an array.
             let names: [Key] = elements.map { Key($0.name) }
-            switch name {
-            case "sunion": members += names.filter { others.insert($0).inserted }
+            switch operation {
+            case .union: members += names.filter { others.insert($0).inserted }
             case _ where number == 0: members = names
-            case "sdiff": others.formUnion(names)
-            default:
+            case .difference: others.formUnion(names)
+            case .intersection:
                 others = Set(names)
                 members.removeAll { !others.contains($0) }
             }
         }
-        if name == "sdiff" { members.removeAll { others.contains($0) } }
+        if operation == .difference { members.removeAll { others.contains($0) } }
         return members.map { $0.bytes }
     }
 }

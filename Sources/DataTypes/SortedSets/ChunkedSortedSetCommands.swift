@@ -5,31 +5,32 @@ extension AtomicCommand {
     /// Applies the command to the chunks that it accesses. Returns nil if it needs all members.
     func apply(
         toSortedSet table: inout ChunkedTable, _ loadedChunks: inout LoadedChunks,
-        _ context: Context
+        _ access: ElementAccess, _ context: Context
     ) -> CommandReply? {
-        switch name {
-        case "zscore", "zmscore", "zrem":
+        switch access {
+        case .one, .several, .each:
             return apply(
                 toMembers: Array(arguments.dropFirst()), of: &table, &loadedChunks, context)
-        case "zadd", "zincrby":
-            let members = (try? ZAddArguments(arguments))?.pairs.map(\.member) ?? []
+        case .scores(let isIncrement):
+            let members =
+                (try? ZAddArguments(arguments, isIncrement: isIncrement))?.pairs.map(\.member) ?? []
             return apply(toMembers: members, of: &table, &loadedChunks, context)
-        case "zrank" where arguments.count > 1, "zrevrank" where arguments.count > 1:
-            return rank(in: &table, &loadedChunks, context)
-        case "zpopmin", "zpopmax":
+        case .rank(let isReversed) where arguments.count > 1:
+            return rank(in: &table, isReversed: isReversed, &loadedChunks, context)
+        case .pop(let atHead):
             let count = table.byScore.elements
             let number = arguments.count > 1 ? Int64(decimal: arguments[1]) ?? 0 : 1
             let maxCount = min(count, max(0, Int(clamping: number)))
             return apply(
-                toRanks: name == "zpopmin" ? 0..<maxCount : count - maxCount..<count, of: &table,
+                toRanks: atHead ? 0..<maxCount : count - maxCount..<count, of: &table,
                 &loadedChunks,
                 context)
-        case "zremrangebyrank", "zrange", "zrevrange":
+        case .ranks, .range:
             let options = arguments.dropFirst(3).map {
                 String(decoding: $0.prefix(16), as: UTF8.self).uppercasedKeyword
             }
-            let isReversed = name == "zrevrange" || options.contains("REV")
-            if name == "zrange", options.contains("BYSCORE") {
+            let isReversed = access == .ranks(isReversed: true) || options.contains("REV")
+            if access == .range, options.contains("BYSCORE") {
                 return apply(toScoresOf: &table, isReversed: isReversed, &loadedChunks, context)
             }
             guard !options.contains("BYLEX"), !options.contains("LIMIT"), arguments.count > 2,
@@ -42,9 +43,9 @@ extension AtomicCommand {
                     ? count - ranks.upperBound..<count - ranks.lowerBound : ranks,
                 of: &table, &loadedChunks, context,
                 as: [arguments[0]] + Self.fullRange + arguments.dropFirst(3))
-        case "zrangebyscore", "zrevrangebyscore", "zcount", "zremrangebyscore":
-            return apply(
-                toScoresOf: &table, isReversed: name == "zrevrangebyscore", &loadedChunks, context)
+        case .scoreRange, .scoreCount:
+            let isReversed = access == .scoreRange(isReversed: true)
+            return apply(toScoresOf: &table, isReversed: isReversed, &loadedChunks, context)
         default: return nil
         }
     }
@@ -73,7 +74,8 @@ extension AtomicCommand {
     }
 
     private func rank(
-        in table: inout ChunkedTable, _ loadedChunks: inout LoadedChunks, _ context: Context
+        in table: inout ChunkedTable, isReversed: Bool, _ loadedChunks: inout LoadedChunks,
+        _ context: Context
     ) -> CommandReply {
         let name = arguments[1]
         let named = table.byName.text(table.byName.index(of: NameHashSortKey(name)), &loadedChunks)
@@ -89,7 +91,6 @@ extension AtomicCommand {
         let before =
             table.byScore.chunks[..<index].reduce(0) { $0 + $1.elements }
             + CollectionTextCodec.count(Array(text[..<start]))
-        let isReversed = self.name == "zrevrank"
         let rank = CommandReply.count(isReversed ? table.byScore.elements - 1 - before : before)
         switch reply {
         case .integer: return rank
@@ -140,7 +141,7 @@ extension AtomicCommand {
         let end =
             (start..<all.count).first { chunkIndex.lowerBound($0).score > last.value } ?? all.count
         var chunks = start..<min(max(start + 1, end), all.count)
-        if name == "zcount" {
+        if definition?.elements == .scoreCount {
             // Chunks entirely inside the range are counted from the index without being loaded.
             let fullyCovered = chunks.filter { index in
                 index > 0 && index + 1 < all.count
@@ -179,7 +180,7 @@ extension AtomicCommand {
 
     /// The sum of LIMIT's offset and count, which bounds the members to read. Nil if there is no
     /// limit.
-    private var limitEnd: Int? {
+    var limitEnd: Int? {
         let position = arguments.firstIndex {
             String(decoding: $0, as: UTF8.self).uppercasedKeyword == "LIMIT"
         }

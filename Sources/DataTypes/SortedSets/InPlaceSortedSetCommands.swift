@@ -4,32 +4,27 @@ import GrepvineDistCore
 /// is text with one member per line in score order, so a score is found by binary search.
 extension AtomicCommand {
     func applyToSortedSet(
-        _ value: inout StoredValue?, _ text: [UInt8], _ context: Context
+        _ value: inout StoredValue?, _ text: [UInt8], _ access: ElementAccess, _ context: Context
     ) -> CommandReply? {
-        switch name {
-        case "zcard" where arguments.count == 1: return .count(CollectionTextCodec.count(text))
-        case "zscore" where arguments.count == 2, "zrem" where arguments.count == 2:
+        switch access {
+        case .count: return .count(CollectionTextCodec.count(text))
+        case .one where arguments.count == 2, .each where arguments.count == 2:
             guard let line = CollectionTextCodec.line(of: arguments[1], in: text) else {
-                return name == "zrem" ? .count(0) : .null
+                return access == .each ? .count(0) : .null
             }
             return apply(to: line, of: text, in: &value, context)
-        case "zrank" where arguments.count == 2, "zrevrank" where arguments.count == 2:
+        case .rank(let isReversed) where arguments.count == 2:
             guard let line = CollectionTextCodec.line(of: arguments[1], in: text) else {
                 return .null
             }
-            let isReversed = name == "zrevrank"
             let others = isReversed ? text[line.upperBound...] : text[..<line.lowerBound]
             return .count(CollectionTextCodec.count(Array(others)))
-        case "zadd" where arguments.count > 2, "zincrby" where arguments.count == 3:
-            return updateScoresInPlace(in: &value, text, context)
-        case "zpopmin", "zpopmax":
-            return pop(atHead: name == "zpopmin", from: &value, text, context)
-        case "zrange" where arguments.count > 2, "zrevrange" where arguments.count > 2:
-            return range(in: &value, text, context)
-        case "zrangebyscore" where arguments.count > 2,
-            "zrevrangebyscore" where arguments.count > 2,
-            "zcount" where arguments.count == 3, "zremrangebyscore" where arguments.count == 3:
-            let isReversed = name == "zrevrangebyscore"
+        case .scores(let isIncrement):
+            return updateScoresInPlace(in: &value, text, isIncrement: isIncrement, context)
+        case .pop(let atHead): return pop(atHead: atHead, from: &value, text, context)
+        case .range, .ranks: return mayWrite ? nil : range(in: &value, text, access, context)
+        case .scoreRange, .scoreCount:
+            let isReversed = access == .scoreRange(isReversed: true)
             guard var lines = linesInScoreRange(in: text, isReversed: isReversed) else {
                 return nil
             }
@@ -40,13 +35,13 @@ extension AtomicCommand {
     }
 
     private func range(
-        in value: inout StoredValue?, _ text: [UInt8], _ context: Context
+        in value: inout StoredValue?, _ text: [UInt8], _ access: ElementAccess, _ context: Context
     ) -> CommandReply? {
         let options = arguments.dropFirst(3).map {
             String(decoding: $0.prefix(16), as: UTF8.self).uppercasedKeyword
         }
-        let isReversed = name == "zrevrange" || options.contains("REV")
-        if name == "zrange", options.contains("BYSCORE") {
+        let isReversed = access == .ranks(isReversed: true) || options.contains("REV")
+        if access == .range, options.contains("BYSCORE") {
             return linesInScoreRange(in: text, isReversed: isReversed).flatMap {
                 apply(
                     to: limited($0, of: text, isReversed: isReversed), of: text, in: &value,
@@ -82,15 +77,7 @@ extension AtomicCommand {
     private func limited(
         _ lines: Range<Int>, of text: [UInt8], isReversed: Bool
     ) -> Range<Int> {
-        let position = arguments.firstIndex {
-            String(decoding: $0, as: UTF8.self).uppercasedKeyword == "LIMIT"
-        }
-        guard let position, position + 2 < arguments.count,
-            let offset = Int64(decimal: arguments[position + 1]),
-            let count = Int64(decimal: arguments[position + 2]), offset >= 0, count >= 0
-        else { return lines }
-        let maxCount = Int(clamping: offset.addingReportingOverflow(count).partialValue)
-        guard maxCount >= 0 else { return lines }
+        guard let maxCount = limitEnd else { return lines }
         let part = Array(text[lines])
         return isReversed
             ? lines.lowerBound
@@ -101,9 +88,11 @@ extension AtomicCommand {
 
     /// Applies ZADD or ZINCRBY with at most 16 members directly to the text.
     private func updateScoresInPlace(
-        in value: inout StoredValue?, _ text: [UInt8], _ context: Context
+        in value: inout StoredValue?, _ text: [UInt8], isIncrement: Bool, _ context: Context
     ) -> CommandReply? {
-        guard let change = try? ZAddArguments(arguments), change.pairs.count <= 16 else {
+        guard let change = try? ZAddArguments(arguments, isIncrement: isIncrement),
+            change.pairs.count <= 16
+        else {
             return nil
         }
         let added = change.pairs.reduce(0) { $0 + 2 * $1.member.count + 32 }

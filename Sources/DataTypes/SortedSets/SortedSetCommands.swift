@@ -43,23 +43,31 @@ extension AtomicCommand {
 
     private static let sortedSetWrites: [CommandDefinition] = [
         .writes(
-            "zadd", -4, "sortedset", "Adds members to a sorted set, or updates their scores."
+            "zadd", -4, "sortedset", "Adds members to a sorted set, or updates their scores.",
+            traits: [.fast, .keyspaceEvent], access: .write, elements: .scores(isIncrement: false)
         ) {
             (value, arguments, _) throws(CommandFailure) in
-            try updateScores(&value, arguments)
+            try updateScores(&value, arguments, isIncrement: false)
         },
-        .writes("zincrby", 4, "sortedset", "Increments the score of a sorted set member.") {
+        .writes(
+            "zincrby", 4, "sortedset", "Increments the score of a sorted set member.",
+            traits: .fast, elements: .scores(isIncrement: true)
+        ) {
             (value, arguments, _) throws(CommandFailure) in
-            try updateScores(&value, arguments)
+            try updateScores(&value, arguments, isIncrement: true)
         },
-        .writes("zrem", -3, "sortedset", "Removes members from a sorted set.") {
+        .writes(
+            "zrem", -3, "sortedset", "Removes members from a sorted set.",
+            traits: [.fast, .removes], access: .write, elements: .each
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             let names = Set(arguments.rest(1))
             return try remove(from: &value) { _, member in names.contains(member.member) }
         },
         .writes(
             "zremrangebyscore", 4, "sortedset",
-            "Removes the members of a sorted set in a range of scores."
+            "Removes the members of a sorted set in a range of scores.", traits: .removes,
+            access: .write, elements: .scoreRange(isReversed: false)
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let range = try scoreFilter(arguments[1], arguments[2])
@@ -67,7 +75,8 @@ extension AtomicCommand {
         },
         .writes(
             "zremrangebyrank", 4, "sortedset",
-            "Removes the members of a sorted set in a range of ranks."
+            "Removes the members of a sorted set in a range of ranks.", traits: .removes,
+            access: .write, elements: .ranks(isReversed: false)
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let count = try members(value).count
@@ -77,20 +86,23 @@ extension AtomicCommand {
         },
         .writes(
             "zremrangebylex", 4, "sortedset",
-            "Removes the members of a sorted set in a lexicographical range."
+            "Removes the members of a sorted set in a lexicographical range.", traits: .removes,
+            access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let range = try lexFilter(arguments[1], arguments[2])
             return try remove(from: &value) { _, member in range(member) }
         },
         .writes(
-            "zpopmin", -2, "sortedset", "Removes and returns the members with the lowest scores."
+            "zpopmin", -2, "sortedset", "Removes and returns the members with the lowest scores.",
+            traits: [.fast, .removes], elements: .pop(atHead: true)
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try pop(&value, arguments, highest: false)
         },
         .writes(
-            "zpopmax", -2, "sortedset", "Removes and returns the members with the highest scores."
+            "zpopmax", -2, "sortedset", "Removes and returns the members with the highest scores.",
+            traits: [.fast, .removes], elements: .pop(atHead: false)
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try pop(&value, arguments, highest: true)
@@ -98,89 +110,115 @@ extension AtomicCommand {
     ]
 
     private static let sortedSetReads: [CommandDefinition] = [
-        .reads("zscore", 3, "sortedset", "Returns the score of a sorted set member.") {
+        .reads(
+            "zscore", 3, "sortedset", "Returns the score of a sorted set member.", traits: .fast,
+            elements: .one
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             let name = try arguments[1]
             return try members(value).first { $0.member == name }.map { .double($0.score) }
                 ?? .null
         },
-        .reads("zmscore", -3, "sortedset", "Returns the scores of several sorted set members.") {
+        .reads(
+            "zmscore", -3, "sortedset", "Returns the scores of several sorted set members.",
+            traits: .fast, elements: .several
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             let scoreFilter = Dictionary(
                 try members(value).map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
             return .array(arguments.rest(1).map { scoreFilter[$0].map { .double($0) } ?? .null })
         },
-        .reads("zcard", 2, "sortedset", "Returns the number of members in a sorted set.") {
+        .reads(
+            "zcard", 2, "sortedset", "Returns the number of members in a sorted set.",
+            traits: .fast, access: [], elements: .count
+        ) {
             (value, _, _) throws(CommandFailure) in .count(try members(value).count)
         },
-        .reads("zcount", 4, "sortedset", "Counts the members of a sorted set in a range of scores.")
-        {
+        .reads(
+            "zcount", 4, "sortedset", "Counts the members of a sorted set in a range of scores.",
+            traits: .fast, elements: .scoreCount
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             .count(try members(value).count(where: try scoreFilter(arguments[1], arguments[2])))
         },
         .reads(
             "zlexcount", 4, "sortedset",
-            "Counts the members of a sorted set in a lexicographical range."
+            "Counts the members of a sorted set in a lexicographical range.", traits: .fast
         ) {
             (value, arguments, _) throws(CommandFailure) in
             .count(try members(value).count(where: try lexFilter(arguments[1], arguments[2])))
         },
         .reads(
             "zrank", -3, "sortedset",
-            "Returns the rank of a member, counting from the lowest score."
+            "Returns the rank of a member, counting from the lowest score.", traits: .fast,
+            elements: .rank(isReversed: false)
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try rank(value, arguments, reversed: false)
         },
         .reads(
             "zrevrank", -3, "sortedset",
-            "Returns the rank of a member, counting from the highest score."
+            "Returns the rank of a member, counting from the highest score.", traits: .fast,
+            elements: .rank(isReversed: true)
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try rank(value, arguments, reversed: true)
         },
         .reads(
             "zrange", -4, "sortedset",
-            "Returns a range of sorted set members by rank, score or lexicographical order."
+            "Returns a range of sorted set members by rank, score or lexicographical order.",
+            elements: .range
         ) {
             (value, arguments, _) throws(CommandFailure) in try range(value, arguments)
         },
         .reads(
             "zrevrange", -4, "sortedset",
-            "Returns the members in a range of ranks, highest score first."
+            "Returns the members in a range of ranks, highest score first.",
+            elements: .ranks(isReversed: true)
         ) {
             (value, arguments, _) throws(CommandFailure) in try range(value, arguments, "REV")
         },
         .reads(
             "zrangebyscore", -4, "sortedset",
-            "Returns the members in a range of scores, lowest score first."
+            "Returns the members in a range of scores, lowest score first.",
+            elements: .scoreRange(isReversed: false)
         ) {
             (value, arguments, _) throws(CommandFailure) in try range(value, arguments, "BYSCORE")
         },
         .reads(
             "zrevrangebyscore", -4, "sortedset",
-            "Returns the members in a range of scores, highest score first."
+            "Returns the members in a range of scores, highest score first.",
+            elements: .scoreRange(isReversed: true)
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try range(value, arguments, "BYSCORE", "REV")
         },
-        .reads("zrangebylex", -4, "sortedset", "Returns the members in a lexicographical range.") {
+        .reads(
+            "zrangebylex", -4, "sortedset", "Returns the members in a lexicographical range.",
+            elements: .lexRange
+        ) {
             (value, arguments, _) throws(CommandFailure) in try range(value, arguments, "BYLEX")
         },
         .reads(
             "zrevrangebylex", -4, "sortedset",
-            "Returns the members in a lexicographical range, in reverse order."
+            "Returns the members in a lexicographical range, in reverse order.", elements: .lexRange
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try range(value, arguments, "BYLEX", "REV")
         },
-        .reads("zrandmember", -2, "sortedset", "Returns random members of a sorted set.") {
+        .reads(
+            "zrandmember", -2, "sortedset", "Returns random members of a sorted set.",
+            elements: .random
+        ) {
             (value, arguments, context) throws(CommandFailure) in
             try randomElements(try elements(value, .sortedSet), arguments, context) { element in
                 .double(parseDouble(element.value ?? []) ?? 0)
             }
         },
-        .reads("zscan", -3, "sortedset", "Iterates over the members and scores of a sorted set.") {
+        .reads(
+            "zscan", -3, "sortedset", "Iterates over the members and scores of a sorted set.",
+            elements: .scan
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             try scan(try elements(value, .sortedSet), arguments) {
                 [.bytes($0.name), .bytes($0.value ?? [])]
@@ -297,9 +335,9 @@ extension AtomicCommand {
     /// The general path of ZADD and ZINCRBY. `updateScoresInPlace` is the fast path for a few
     /// members.
     private static func updateScores(
-        _ value: inout StoredValue?, _ arguments: CommandArguments
+        _ value: inout StoredValue?, _ arguments: CommandArguments, isIncrement: Bool
     ) throws(CommandFailure) -> CommandReply {
-        let change = try ZAddArguments(arguments.all)
+        let change = try ZAddArguments(arguments.all, isIncrement: isIncrement)
         var set = try members(value)
         let isBulk = change.pairs.count > 8
         var scores =

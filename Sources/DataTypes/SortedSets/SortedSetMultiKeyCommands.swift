@@ -3,35 +3,39 @@ import GrepvineDistCore
 /// The multi-key sorted set commands, along with SINTERCARD, LMPOP and BLMPOP, which share their
 /// implementations.
 extension TransactionContext {
-    static let sortedSetCommands: [MultiKeyCommand] = sortedSetOperations + otherSortedSetCommands
+    static let sortedSetCommands: [CommandDefinition] = sortedSetOperations + otherSortedSetCommands
 
-    private static let sortedSetOperations: [MultiKeyCommand] =
+    private static let sortedSetOperations: [CommandDefinition] =
         [
-            ("zunion", "Computes the union of sorted sets."),
-            ("zinter", "Computes the intersection of sorted sets."),
-            ("zdiff", "Computes the difference between the first sorted set and the others."),
-        ].flatMap { (name: String, summary: String) -> [MultiKeyCommand] in
+            ("zunion", .union, "Computes the union of sorted sets."),
+            ("zinter", .intersection, "Computes the intersection of sorted sets."),
+            (
+                "zdiff", .difference,
+                "Computes the difference between the first sorted set and the others."
+            ),
+        ].flatMap {
+            (name: String, operation: SetOperation, summary: String) -> [CommandDefinition] in
             [
-                MultiKeyCommand(
+                .multiKey(
                     name, -3, (0, 0, 0), "sortedset", summary, movable: .afterNumKeys(1),
-                    write: false
+                    write: false, traits: .returnsSelection
                 ) {
                     (transaction, arguments) throws(CommandFailure) in
                     let options = try SetOperationOptions(arguments, countAt: 1)
-                    let members = try combine(&transaction, name, options)
+                    let members = try combine(&transaction, operation, options)
                     return options.withScores
                         ? .pairs(members.flatMap { [.bytes($0.member), .double($0.score)] })
                         : .array(members.map { .bytes($0.member) })
                 },
-                MultiKeyCommand(
+                .multiKey(
                     name + "store", -4, (1, 1, 1), "sortedset",
                     summary + " Stores the result in a key.",
-                    movable: .afterNumKeys(2)
+                    movable: .afterNumKeys(2), access: (.write, .read)
                 ) {
                     (transaction, arguments) throws(CommandFailure) in
                     let options = try SetOperationOptions(arguments, countAt: 2)
                     guard !options.withScores else { throw .syntax }
-                    let members = try combine(&transaction, name, options)
+                    let members = try combine(&transaction, operation, options)
                     var value: StoredValue?
                     AtomicCommand.store(ordered: members, in: &value)
                     try transaction.set(try arguments[1], to: value)
@@ -40,13 +44,13 @@ extension TransactionContext {
             ]
         }
 
-    private static let otherSortedSetCommands: [MultiKeyCommand] =
+    private static let otherSortedSetCommands: [CommandDefinition] =
         [
             intersectionCardinality("zintercard", "sortedset"),
             intersectionCardinality("sintercard", "set"),
-            MultiKeyCommand(
+            .multiKey(
                 "zrangestore", -5, (1, 2, 1), "sortedset",
-                "Stores a range of members of a sorted set in a key."
+                "Stores a range of members of a sorted set in a key.", access: (.write, .read)
             ) {
                 (transaction, arguments) throws(CommandFailure) in
                 let command =
@@ -158,14 +162,15 @@ extension TransactionContext {
     }
 
     private static func combine(
-        _ transaction: inout TransactionContext, _ name: String, _ options: SetOperationOptions
+        _ transaction: inout TransactionContext, _ operation: SetOperation,
+        _ options: SetOperationOptions
     ) throws(CommandFailure) -> [ScoredMember] {
         let sets = try scores(&transaction, options.keys)
         // The members stay in the order of their sets, whose sorted runs make the sort cheap.
         var joined: [ScoredMember] = []
         var counts: [Int] = []
         var positions = [Key: Int](minimumCapacity: sets.count > 1 ? sets[0].count : 0)
-        let (isUnion, isDifference) = (name == "zunion", name == "zdiff")
+        let (isUnion, isDifference) = (operation == .union, operation == .difference)
         for (number, set) in sets.enumerated() {
             for member in set {
                 let product = isDifference ? member.score : member.score * options.weights[number]
@@ -187,9 +192,10 @@ extension TransactionContext {
     }
 
     /// Defines ZINTERCARD or SINTERCARD, which take `NUMKEYS KEY… [LIMIT N]`.
-    private static func intersectionCardinality(_ name: String, _ group: String) -> MultiKeyCommand
+    private static func intersectionCardinality(_ name: String, _ group: String)
+        -> CommandDefinition
     {
-        MultiKeyCommand(
+        .multiKey(
             name, -3, (0, 0, 0), group,
             "Returns the number of members in the intersection of the given keys.",
             movable: .afterNumKeys(1), write: false
@@ -207,7 +213,7 @@ extension TransactionContext {
                 }
             }
             let sets = try scores(&transaction, keys)
-            for key in keys where name == "sintercard" {
+            for key in keys where group == "set" {
                 let kind = try transaction.kind(of: key)
                 guard kind == nil || kind == ContentType.set.kind else { throw .wrongType }
             }
@@ -223,9 +229,9 @@ extension TransactionContext {
     /// | MIN | MAX) [COUNT N]`.
     private static func multiPop(
         _ name: String, _ group: String, at position: Int, _ summary: String,
-        blocking: MultiKeyCommand.BlockingTimeout = .never
-    ) -> MultiKeyCommand {
-        MultiKeyCommand(
+        blocking: CommandDefinition.BlockingTimeout = .never
+    ) -> CommandDefinition {
+        .multiKey(
             name, -3 - position, (0, 0, 0), group, summary, movable: .afterNumKeys(position),
             blocking: blocking
         ) {

@@ -15,17 +15,17 @@ struct ZAddArguments {
         var lastScore: Double?
     }
 
-    init(_ arguments: [[UInt8]]) throws(CommandFailure) {
+    /// - Parameter isIncrement: Whether the command is ZINCRBY, which has no options.
+    init(_ arguments: [[UInt8]], isIncrement: Bool = false) throws(CommandFailure) {
         let parser = CommandArguments(arguments)
-        let isZincrby = parser.name == "zincrby"
         var index = 1
-        while !isZincrby, index < arguments.count, Double(digits: arguments[index][...]) == nil {
+        while !isIncrement, index < arguments.count, Double(digits: arguments[index][...]) == nil {
             let option = try parser.option(index)
             guard ["NX", "XX", "GT", "LT", "CH", "INCR"].contains(option) else { break }
             options.insert(option)
             index += 1
         }
-        isIncrement = isZincrby || options.contains("INCR")
+        self.isIncrement = isIncrement || options.contains("INCR")
         guard index < arguments.count, (arguments.count - index) % 2 == 0 else { throw .syntax }
         if options.contains("NX"), options.contains("XX") {
             throw CommandFailure(text: "ERR XX and NX options at the same time are not compatible")

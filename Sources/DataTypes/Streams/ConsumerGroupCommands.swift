@@ -5,7 +5,8 @@ extension AtomicCommand {
     static let consumerGroupCommands: [CommandDefinition] = [
         .writes(
             "xack", -4, "stream",
-            "Acknowledges entries, removing them from a consumer group's pending entries list."
+            "Acknowledges entries, removing them from a consumer group's pending entries list.",
+            traits: [.fast, .removes], access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
@@ -21,14 +22,15 @@ extension AtomicCommand {
         },
         .reads(
             "xpending", -3, "stream",
-            "Returns the pending entries list of a consumer group, or a summary of it.", pending),
+            "Returns the pending entries list of a consumer group, or a summary of it.",
+            traits: .nullArrayInSummary, pending),
         .writes(
             "xclaim", -6, "stream", "Transfers pending entries to another consumer of the group.",
-            claim),
+            traits: .fast, claim),
         .writes(
             "xautoclaim", -6, "stream",
             "Transfers pending entries that have been idle for a minimum time to a consumer.",
-            autoClaim),
+            traits: .fast, autoClaim),
     ]
 
     /// Returns the index of a consumer group in the stream. Throws NOGROUP if it does not exist.

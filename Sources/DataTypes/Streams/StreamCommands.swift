@@ -5,8 +5,11 @@ extension AtomicCommand {
     static let streamCommands: [CommandDefinition] = [
         .writes(
             "xadd", -5, "stream", "Appends an entry to a stream and optionally trims the stream.",
-            addEntry),
-        .writes("xdel", -3, "stream", "Deletes entries from a stream.") {
+            traits: [.fast, .keyspaceEvent], access: .write, elements: .newEntry, addEntry),
+        .writes(
+            "xdel", -3, "stream", "Deletes entries from a stream.", traits: [.fast, .removes],
+            access: .write
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
             var ids: [StreamID] = []
@@ -14,15 +17,13 @@ extension AtomicCommand {
             try stream.prepare(ids)
             var count = 0
             for idArgument in ids where try stream.delete(idArgument) { count += 1 }
-            // See `removalOfTrimmedEntries`. `prepare` has loaded the first chunk for this ID.
-            let dropsTrimmed = ids == [.lowest] && stream.trimmedInFirstChunk > 0
-            if dropsTrimmed { stream.dropTrimmedEntries() }
-            if count > 0 || dropsTrimmed { stream.store(in: &value) }
+            if count > 0 { stream.store(in: &value) }
             return .count(count)
         },
         .writes(
             "xtrim", -4, "stream",
-            "Removes the oldest entries of a stream, by length or by minimum ID."
+            "Removes the oldest entries of a stream, by length or by minimum ID.", traits: .removes,
+            access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
@@ -33,8 +34,8 @@ extension AtomicCommand {
             return .count(count)
         },
         .writes(
-            "xsetid", -3, "stream",
-            "Sets the last generated ID of a stream."
+            "xsetid", -3, "stream", "Sets the last generated ID of a stream.", traits: .fast,
+            access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
             guard value != nil else { throw CommandFailure(text: "ERR no such key") }
@@ -75,16 +76,23 @@ extension AtomicCommand {
             stream.store(in: &value)
             return .ok
         },
-        .reads("xlen", 2, "stream", "Returns the number of entries in a stream.") {
+        .reads(
+            "xlen", 2, "stream", "Returns the number of entries in a stream.", traits: .fast,
+            access: [], elements: .count
+        ) {
             (value, _, _) throws(CommandFailure) in .count(try StreamValue(value).count)
         },
-        .reads("xrange", -4, "stream", "Returns the stream entries in a range of IDs.") {
+        .reads(
+            "xrange", -4, "stream", "Returns the stream entries in a range of IDs.",
+            elements: .idRange
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             try entries(
                 value, arguments, first: try arguments[1], last: try arguments[2], reversed: false)
         },
         .reads(
-            "xrevrange", -4, "stream", "Returns the stream entries in a range of IDs, newest first."
+            "xrevrange", -4, "stream",
+            "Returns the stream entries in a range of IDs, newest first.", elements: .idRange
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try entries(
@@ -132,8 +140,8 @@ extension AtomicCommand {
     /// The fast path for XADD without options on a stream that is already parsed, which does not
     /// copy the stream. Returns nil if the command must run through its regular handler.
     func appendEntry(to value: inout StoredValue?, _ context: Context) -> StreamID? {
-        guard name == "xadd", arguments.count >= 4, arguments.count % 2 == 0,
-            case .stream(var stream)? = value?.parsed,
+        guard arguments.count >= 4, arguments.count % 2 == 0,
+            case .stream(var stream)? = value?.parsed, case .newEntry? = definition?.elements,
             let id = try? Self.newID(arguments[1], after: stream.lastID, context),
             // The fields are escaped twice, so each byte can become four.
             stream.maxEncodedSize + 4 * size + 2 * arguments.count + 64 <= context.maxValueSize

@@ -3,13 +3,12 @@ import GrepvineDistCore
 /// The XREAD, XREADGROUP, XGROUP and XINFO commands. A consumer group delivers each entry to one of
 /// its consumers.
 extension TransactionContext {
-    static let streamCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let streamCommands: [CommandDefinition] = [
+        .multiKey(
             "xread", -4, (0, 0, 0), "stream",
             "Returns the entries after the given IDs from one or more streams, optionally"
-                + " blocking.",
-            movable: .afterStreams(from: 1),
-            write: false, blocking: .blockOption(from: 1)
+                + " blocking.", movable: .afterStreams(from: 1), write: false,
+            blocking: .blockOption(from: 1), traits: .returnsSelection
         ) {
             (transaction, arguments) throws(CommandFailure) in
             let options = try ReadOptions(arguments, from: 1)
@@ -37,18 +36,23 @@ extension TransactionContext {
             }
             return replies.isEmpty ? .null : .streams(replies)
         },
-        MultiKeyCommand(
+        .multiKey(
             "xreadgroup", -7, (0, 0, 0), "stream",
             "Delivers new or pending stream entries to a consumer of a group, optionally"
                 + " blocking.",
             movable: .afterStreams(from: 4), blocking: .blockOption(from: 4), readGroup),
-        MultiKeyCommand(
+        .multiKey(
             "xgroup", -2, (2, 2, 1), "stream",
-            "Creates, changes and deletes consumer groups and their consumers.", manageGroup),
-        MultiKeyCommand(
+            "Creates, changes and deletes consumer groups and their consumers.",
+            access: (.write, .write),
+            subcommands: [
+                Subcommands("create createconsumer delconsumer destroy setid", [.write, .stream])
+            ], manageGroup),
+        .multiKey(
             "xinfo", -2, (2, 2, 1), "stream",
             "Returns information about a stream, its consumer groups or their consumers.",
-            write: false, describe),
+            write: false, subcommands: [Subcommands("consumers groups stream", [.read, .stream])],
+            describe),
     ]
 
     /// The arguments of XREAD and XREADGROUP: `[COUNT N] [BLOCK MILLISECONDS] [NOACK] STREAMS KEY…
@@ -90,7 +94,7 @@ extension TransactionContext {
         }
     }
 
-    private static let readGroup: MultiKeyCommand.Handler = {
+    private static let readGroup: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         guard try arguments.option(1) == "GROUP" else { throw .syntax }
         let (group, consumer) = (try arguments[2], try arguments[3])
@@ -186,7 +190,7 @@ extension TransactionContext {
         return createsStream
     }
 
-    private static let manageGroup: MultiKeyCommand.Handler = {
+    private static let manageGroup: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let (subcommand, key, name) = (try arguments.option(1), try arguments[2], try arguments[3])
         var value = try transaction.stream(of: key)
@@ -242,7 +246,7 @@ extension TransactionContext {
         return reply
     }
 
-    private static let describe: MultiKeyCommand.Handler = {
+    private static let describe: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let subcommand = try arguments.option(1)
         guard let value = try transaction.stream(of: try arguments[2]) else {

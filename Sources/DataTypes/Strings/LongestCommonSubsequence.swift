@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
 extension TransactionContext {
-    static let stringCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let stringCommands: [CommandDefinition] = [
+        .multiKey(
             "lcs", -3, (1, 2, 1), "string",
             "Returns the longest common subsequence of two strings.",
             write: false

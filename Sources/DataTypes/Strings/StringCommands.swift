@@ -3,31 +3,42 @@ import GrepvineDistCore
 extension AtomicCommand {
     /// The string commands, and the generic commands EXISTS, TYPE, DEL and UNLINK.
     static let stringCommands: [CommandDefinition] = [
-        .reads("get", 2, "string", "Returns the string value of a key.") {
+        .reads(
+            "get", 2, "string", "Returns the string value of a key.",
+            traits: [.fast, .returnsValue], route: .value
+        ) {
             (value, _, _) throws(CommandFailure) in reply(try stringValue(value))
         },
-        .reads("strlen", 2, "string", "Returns the length of a string in bytes.") {
+        .reads(
+            "strlen", 2, "string", "Returns the length of a string in bytes.", traits: .fast,
+            access: [], route: .length
+        ) {
             (value, _, _) throws(CommandFailure) in .count(try stringValue(value)?.bytes.count ?? 0)
         },
         .reads("getrange", 4, "string", "Returns a substring of a string value.", range),
         .reads("substr", 4, "string", "An alias of GETRANGE.", range),
         .reads(
-            "exists", -2, "generic", "Returns how many of the given keys exist.", keys: .multiple
+            "exists", -2, "generic", "Returns how many of the given keys exist.", keys: .multiple,
+            traits: .fast, access: [], route: .existence
         ) {
             (value, _, _) throws(CommandFailure) in .flag(value != nil)
         },
         .reads(
             "type", 2, "generic",
-            "Returns the type of a key: string, hash, list, set, zset, stream or none."
+            "Returns the type of a key: string, hash, list, set, zset, stream or none.",
+            traits: .fast, access: [], route: .type
         ) {
             (value, _, _) throws(CommandFailure) in
             .status(value?.contentType.redisName ?? "none")
         },
         .writes(
             "set", -3, "string",
-            "Sets the string value of a key, optionally with a condition and an expiry.", set),
+            "Sets the string value of a key, optionally with a condition and an expiry.",
+            traits: [.keyspaceEvent, .clientRequest, .conditionalRequest], access: .write,
+            reach: .readsWith(options: ["get", "ifeq"]), route: .set, set),
         .writes(
-            "setnx", 3, "string", "Sets the string value of a key only if the key does not exist."
+            "setnx", 3, "string", "Sets the string value of a key only if the key does not exist.",
+            traits: .fast, access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
             guard value == nil else { return .flag(false) }
@@ -35,27 +46,33 @@ extension AtomicCommand {
             return .flag(true)
         },
         .writes(
-            "setex", 4, "string", "Sets the string value of a key with a time to live in seconds."
+            "setex", 4, "string", "Sets the string value of a key with a time to live in seconds.",
+            access: .write, route: .setWithTTL(milliseconds: false)
         ) {
             (value, arguments, context) throws(CommandFailure) in
             try set(&value, arguments, unit: "EX", context)
         },
         .writes(
             "psetex", 4, "string",
-            "Sets the string value of a key with a time to live in milliseconds."
+            "Sets the string value of a key with a time to live in milliseconds.", access: .write,
+            route: .setWithTTL(milliseconds: true)
         ) {
             (value, arguments, context) throws(CommandFailure) in
             try set(&value, arguments, unit: "PX", context)
         },
         .writes(
-            "getset", 3, "string", "Sets the string value of a key and returns the previous value."
+            "getset", 3, "string", "Sets the string value of a key and returns the previous value.",
+            traits: [.fast, .returnsValue, .readsBack]
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let old = reply(try stringValue(value))
             value = StoredValue(try arguments[1])
             return old
         },
-        .writes("getdel", 2, "string", "Deletes a key and returns its string value.") {
+        .writes(
+            "getdel", 2, "string", "Deletes a key and returns its string value.",
+            traits: [.fast, .removes, .deletesKey, .returnsValue]
+        ) {
             (value, _, _) throws(CommandFailure) in
             let old = reply(try stringValue(value))
             value = nil
@@ -63,9 +80,15 @@ extension AtomicCommand {
         },
         .writes(
             "del", -2, "generic", "Deletes keys. Each key is deleted independently.",
-            keys: .multiple, delete),
-        .writes("unlink", -2, "generic", "An alias of DEL.", keys: .multiple, delete),
-        .writes("delifeq", 3, "string", "Deletes a key only if it holds the given string.") {
+            keys: .multiple, traits: [.removes, .deletesKey, .blind, .conditionalRequest],
+            access: .write, route: .delete, delete),
+        .writes(
+            "unlink", -2, "generic", "An alias of DEL.", keys: .multiple,
+            traits: [.fast, .removes, .deletesKey, .blind], access: .write, route: .delete, delete),
+        .writes(
+            "delifeq", 3, "string", "Deletes a key only if it holds the given string.",
+            traits: [.fast, .removes, .clientRequest], access: .write
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             guard let stored = try stringValue(value), stored.bytes == (try arguments[1]) else {
                 return .flag(false)
@@ -73,17 +96,25 @@ extension AtomicCommand {
             value = nil
             return .flag(true)
         },
-        .writes("incr", 2, "string", "Increments the integer value of a key by one.") {
+        .writes("incr", 2, "string", "Increments the integer value of a key by one.", traits: .fast)
+        {
             (value, _, _) throws(CommandFailure) in try add(1, to: &value)
         },
-        .writes("decr", 2, "string", "Decrements the integer value of a key by one.") {
+        .writes("decr", 2, "string", "Decrements the integer value of a key by one.", traits: .fast)
+        {
             (value, _, _) throws(CommandFailure) in try add(-1, to: &value)
         },
-        .writes("incrby", 3, "string", "Increments the integer value of a key by a number.") {
+        .writes(
+            "incrby", 3, "string", "Increments the integer value of a key by a number.",
+            traits: [.fast, .clientRequest]
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             try add(try arguments.integer(1), to: &value)
         },
-        .writes("decrby", 3, "string", "Decrements the integer value of a key by a number.") {
+        .writes(
+            "decrby", 3, "string", "Decrements the integer value of a key by a number.",
+            traits: .fast
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             let number = try arguments.integer(1)
             guard number != .min else {
@@ -93,8 +124,11 @@ extension AtomicCommand {
         },
         .writes(
             "incrbyfloat", 3, "string", "Increments the value of a key by a floating-point number.",
-            addFloat),
-        .writes("append", 3, "string", "Appends to a string value and returns the new length.") {
+            traits: .fast, addFloat),
+        .writes(
+            "append", 3, "string", "Appends to a string value and returns the new length.",
+            traits: .fast, access: .write, work: .rewrite
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             var stored = try stringValue(value) ?? StoredValue([])
             stored.bytes += try arguments[1]
@@ -104,7 +138,7 @@ extension AtomicCommand {
         },
         .writes(
             "setrange", 4, "string", "Overwrites part of a string value, starting at an offset.",
-            setRange),
+            access: .write, work: .padToRange, setRange),
     ]
 
     /// Returns the value if it is a string or nil. Throws WRONGTYPE for a collection.

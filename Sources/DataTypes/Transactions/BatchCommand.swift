@@ -45,7 +45,7 @@ extension AtomicCommand {
             let count = try arguments.integer(index)
             guard count > 0, Int(clamping: count) < arguments.count - index else { throw .syntax }
             let command = AtomicCommand(try arguments.slice(index + 1, count: Int(count)))
-            guard command.name != "together" else { throw .syntax }
+            guard !command.isBatch else { throw .syntax }
             commands.append(command)
             index += 1 + Int(count)
         }
@@ -89,7 +89,7 @@ extension AtomicCommand {
         _ commands: ArraySlice<AtomicCommand>, to value: inout StoredValue?, _ context: Context
     ) -> [CommandReply]? {
         guard value?.contentType == .chunkedList, let first = commands.first,
-            first.name == "rpush" || first.name == "lpush",
+            case .push? = first.definition?.elements,
             commands.allSatisfy({ $0.name == first.name && $0.arguments.count > 1 })
         else { return nil }
         let elements = commands.flatMap { $0.arguments.dropFirst() }

@@ -2,165 +2,211 @@ import GrepvineDistCore
 
 /// The table of commands that can run in a transaction.
 extension TransactionContext {
-    static let handlers: [String: MultiKeyCommand.Handler] = Dictionary(
-        uniqueKeysWithValues: (commands + transactionOnlyCommands).map { ($0.name, $0.handler) })
+    typealias Handler =
+        @Sendable (inout TransactionContext, CommandArguments) throws(CommandFailure) ->
+        CommandReply
 
-    /// The arity of each command by name, in the format of `CommandDefinition.arity`.
-    static let arities: [String: Int] = Dictionary(
-        uniqueKeysWithValues: AtomicCommand.commands.map { ($0.name, $0.arity) }
-    ).merging((commands + transactionOnlyCommands).map { ($0.name, $0.arity) }) { $1 }
-
-    /// A command as `perform` executes it.
-    struct Entry: Sendable {
-        /// The name in lower case.
-        let name: [UInt8]
-        let arity: Int
-        /// Nil for a single-key command, which runs as an `AtomicCommand`.
-        let handler: MultiKeyCommand.Handler?
-    }
-
-    private static let entries: [String: Entry] = Dictionary(
-        uniqueKeysWithValues: arities.map { name, arity in
-            (name, Entry(name: Array(name.utf8), arity: arity, handler: handlers[name]))
-        })
-
-    /// Returns a command's name in lower case, and its entry if a transaction can contain it.
-    static func entry(named bytes: [UInt8]) -> (name: String, entry: Entry?) {
-        let name = String(
-            decoding: bytes.map { (65...90).contains($0) ? $0 | 0x20 : $0 }, as: UTF8.self)
-        return (name, entries[name])
-    }
-
-    private static let keyPositions: [String: KeySpec] = Dictionary(
-        uniqueKeysWithValues: AtomicCommand.commands.map { ($0.name, $0.keys.keySpec) }
-    ).merging((commands + transactionOnlyCommands).map { ($0.name, $0.keys) }) { $1 }
-
-    /// The rights that each command needs.
-    static let access: [String: CommandAccess] = Dictionary(
-        (AtomicCommand.commands.map {
-            CommandAccess($0.name, group: $0.group, isWrite: $0.isWrite, keys: $0.keys.keySpec)
+    /// Looks up a command. Throws if a transaction cannot contain it, or its arity is wrong.
+    static func definition(of command: [[UInt8]]) throws(CommandFailure) -> CommandDefinition {
+        guard let definition = CommandDefinition.named(command[0]), definition.runsInTransaction
+        else {
+            let name = String(decoding: command[0], as: UTF8.self).lowercasedKeyword
+            throw CommandFailure(text: "ERR '\(name)' is not allowed in a transaction or script")
         }
-            + (commands + transactionOnlyCommands).map {
-                CommandAccess($0.name, group: $0.group, isWrite: $0.isWrite, keys: $0.keys)
-            }).map { ($0.rule.name, $0) }
-    ) { $1 }
+        guard definition.accepts(arguments: command.count) else {
+            throw CommandFailure(
+                text: "ERR wrong number of arguments for '\(definition.name)' command")
+        }
+        return definition
+    }
 
     /// Returns the positions of the keys among a command's arguments.
-    package static func keyPositions(
-        of command: [[UInt8]], withPatterns: Bool = false
-    ) -> [Int] {
-        let name = String(decoding: command[0], as: UTF8.self).lowercasedKeyword
-        guard let positions = keyPositions[name] else { return [] }
-        return withPatterns
-            ? positions.allWithPatterns(in: command)
-            : positions.all(in: command.count) { command[$0] }
-    }
-
-    private static let writeCommands: Set<String> = Set(
-        AtomicCommand.commands.filter(\.isWrite).map(\.name)
-            + (commands + transactionOnlyCommands).filter(\.isWrite).map(\.name))
-
-    static func mayWrite(_ command: [[UInt8]]) -> Bool {
-        writeCommands.contains(String(decoding: command[0], as: UTF8.self).lowercasedKeyword)
+    package static func keyPositions(of command: [[UInt8]]) -> [Int] {
+        CommandDefinition.named(command[0])?.keys.all(in: command.count) { command[$0] } ?? []
     }
 
     /// Maximum length of a Pub/Sub channel name, in bytes. Longer names cannot be sent between
     /// nodes.
     package static let maxChannelLength = 65_535
 
-    /// Returns whether a transaction can contain the command. The name must be in lower case.
-    package static func supports(_ name: String) -> Bool {
-        handlers[name] != nil || AtomicCommand.isKnown(name)
-    }
-
     /// The commands that run as their own transaction when a client sends them.
-    package static let commands: [MultiKeyCommand] =
+    package static let commands: [CommandDefinition] =
         keyCommands + listCommands + setCommands + sortedSetCommands + streamCommands
         + geoCommands + hyperLogLogCommands + stringCommands + sortingCommands + bitmapCommands
         + objectCommands + JSONCommands.multiKey
 
-    /// The versions of commands such as DEL that are used only inside a transaction or script. Sent
-    /// on their own, these commands have handlers in the front end.
-    private static let transactionOnlyCommands: [MultiKeyCommand] = [
-        countingCommand("del", deletes: true), countingCommand("unlink", deletes: true),
-        countingCommand("exists", deletes: false), countingCommand("touch", deletes: false),
-        flushCommand("flushdb", allDatabases: false), flushCommand("flushall", allDatabases: true),
-        MultiKeyCommand("mget", -2, (1, -1, 1), "string", "", write: false) {
-            (transaction, arguments) throws(CommandFailure) in
-            try transaction.prepare(arguments.rest(1).map { Key($0) })
-            var replies: [CommandReply] = []
-            for key in arguments.rest(1) {
-                let value = try transaction.stored(key)
-                replies.append(
-                    value?.contentType.isCollection == true
-                        ? .null : value.map { .bytes($0.bytes) } ?? .null)
-            }
-            return .array(replies)
-        },
-        MultiKeyCommand("mset", -3, (1, -1, 2), "string", "") {
-            (transaction, arguments) throws(CommandFailure) in
-            try setAll(&transaction, arguments)
-            return .ok
-        },
-        MultiKeyCommand("keys", 2, (0, 0, 0), "generic", "", write: false) {
-            (transaction, arguments) throws(CommandFailure) in
-            let names = try transaction.visibleKeys(matching: try arguments[1], to: "keys")
-            // Prefetch the keys, because a script that lists keys usually deletes them next.
-            if names.count <= 1000 { try transaction.prepare(names) }
-            return .array(names.map { .bytes(transaction.name(of: $0)) })
-        },
-        MultiKeyCommand("scan", -2, (0, 0, 0), "generic", "", write: false, scan),
-        MultiKeyCommand("dbsize", 1, (0, 0, 0), "server", "", write: false) {
-            (transaction, _) throws(CommandFailure) in
-            .count(try transaction.visibleKeys(matching: [UInt8(ascii: "*")], to: "dbsize").count)
-        },
-        MultiKeyCommand("randomkey", 1, (0, 0, 0), "generic", "", write: false) {
-            (transaction, _) throws(CommandFailure) in
-            let names = try transaction.visibleKeys(matching: [UInt8(ascii: "*")], to: "randomkey")
-            let position = Int(
-                transaction.context.now.milliseconds * 1000 + transaction.context.microseconds)
-            return names.isEmpty
-                ? .null : .bytes(transaction.name(of: names[position % names.count]))
-        },
-        MultiKeyCommand("time", 1, (0, 0, 0), "server", "", write: false) {
-            (transaction, _) throws(CommandFailure) in
-            let (seconds, rest) = transaction.context.now.milliseconds
-                .quotientAndRemainder(dividingBy: 1000)
-            return .array([
-                .text(String(seconds)),
-                .text(String(rest * 1000 + transaction.context.microseconds)),
-            ])
-        },
-        MultiKeyCommand("publish", 3, (0, 0, 0), "pubsub", "") {
-            (transaction, arguments) throws(CommandFailure) in
-            let channel = try arguments[1]
-            guard channel.count <= maxChannelLength else {
-                throw CommandFailure(
-                    text: "ERR channel name is \(channel.count) bytes, the limit is"
-                        + " \(maxChannelLength)")
-            }
-            let (payload, limit) = (try arguments[2], transaction.context.maxValueSize)
-            guard payload.count <= limit else {
-                throw CommandFailure(
-                    text: "ERR message is \(payload.count) bytes, the limit is \(limit)")
-            }
-            transaction.messages.append((channel, payload))
-            transaction.meter.growth += channel.count + payload.count
-            return .count(transaction.receivers[channel] ?? 0)
-        },
-        MultiKeyCommand("ping", -1, (0, 0, 0), "connection", "", write: false) {
-            (_, arguments) throws(CommandFailure) in
-            arguments.count > 1 ? .bytes(try arguments[1]) : .status("PONG")
-        },
-        MultiKeyCommand("echo", 2, (0, 0, 0), "connection", "", write: false) {
-            (_, arguments) throws(CommandFailure) in .bytes(try arguments[1])
-        },
+    static func setAll(
+        _ transaction: inout TransactionContext, _ arguments: CommandArguments
+    ) throws(CommandFailure) {
+        try arguments.requirePairs()
+        let keys = arguments.rest(1).enumerated().filter { $0.offset.isMultiple(of: 2) }
+        try transaction.prepare(keys.map { Key($0.element) })
+        for index in stride(from: 1, to: arguments.count, by: 2) {
+            try transaction.set(try arguments[index], to: StoredValue(try arguments[index + 1]))
+        }
+        // Mark the keys as overwritten only after the command has succeeded for all of them.
+        for index in stride(from: 1, to: arguments.count, by: 2) {
+            transaction.overwrittenKeys.insert(Key(try arguments[index]))
+        }
+    }
+}
+
+/// The commands that both a transaction and the front end implement. The handlers here run only
+/// inside a transaction or script.
+extension CommandDefinition {
+    static let shared = [
+        touch, flushdb, flushall, mget, mset, keys, scan, dbsize, randomkey, time, publish, ping,
+        echo, select,
     ]
+
+    package static let scripts = [
+        script("eval", "Runs a Lua script atomically.", byHash: false, write: true),
+        script(
+            "evalsha", "Runs a script cached on this node, given its SHA1 digest.", byHash: true,
+            write: true),
+        script("eval_ro", "Runs a read-only Lua script.", byHash: false, write: false),
+        script(
+            "evalsha_ro", "Runs a read-only script cached on this node, given its SHA1 digest.",
+            byHash: true, write: false),
+    ]
+
+    package static let select = CommandDefinition(
+        "select", 2, "connection", "Selects the database, 0 to 15, for this connection.",
+        traits: .fast, reach: .database, route: .select)
+
+    package static let touch = multiKey(
+        "touch", -2, (1, -1, 1), "generic", "Returns how many of the given keys exist.",
+        write: false, traits: .fast, access: ([], []), countKeys(deleting: false))
+
+    package static let flushdb = flushCommand(
+        "flushdb", "Deletes all keys of the selected database, on every node.", allDatabases: false)
+
+    package static let flushall = flushCommand(
+        "flushall", "Deletes all keys of all databases, on every node.", allDatabases: true)
+
+    package static let mget = multiKey(
+        "mget", -2, (1, -1, 1), "string", "Returns the string values of the given keys.",
+        write: false, traits: [.fast, .returnsValue]
+    ) {
+        (transaction, arguments) throws(CommandFailure) in
+        try transaction.prepare(arguments.rest(1).map { Key($0) })
+        var replies: [CommandReply] = []
+        for key in arguments.rest(1) {
+            let value = try transaction.stored(key)
+            replies.append(
+                value?.contentType.isCollection == true
+                    ? .null : value.map { .bytes($0.bytes) } ?? .null)
+        }
+        return .array(replies)
+    }
+
+    package static let mset = multiKey(
+        "mset", -3, (1, -1, 2), "string", "Sets the string values of several keys atomically.",
+        traits: .blind, access: (.write, .write)
+    ) {
+        (transaction, arguments) throws(CommandFailure) in
+        try TransactionContext.setAll(&transaction, arguments)
+        return .ok
+    }
+
+    package static let keys = multiKey(
+        "keys", 2, (0, 0, 0), "generic", "Returns all key names that match a pattern.",
+        write: false, traits: .dangerous, reach: .listing
+    ) {
+        (transaction, arguments) throws(CommandFailure) in
+        let names = try transaction.visibleKeys(matching: try arguments[1], to: arguments.name)
+        // Prefetch the keys, because a script that lists keys usually deletes them next.
+        if names.count <= 1000 { try transaction.prepare(names) }
+        return .array(names.map { .bytes(transaction.name(of: $0)) })
+    }
+
+    package static let scan = multiKey(
+        "scan", -2, (0, 0, 0), "generic",
+        "Iterates over the key names of the cluster. Supports MATCH, COUNT and TYPE.", write: false,
+        reach: .listing, scanPage)
+
+    package static let dbsize = multiKey(
+        "dbsize", 1, (0, 0, 0), "server",
+        "Returns the number of keys in the selected database, across the cluster.", write: false,
+        traits: .fast, categories: [.keyspace, .read], reach: .listing
+    ) {
+        (transaction, arguments) throws(CommandFailure) in
+        .count(try transaction.visibleKeys(matching: [UInt8(ascii: "*")], to: arguments.name).count)
+    }
+
+    package static let randomkey = multiKey(
+        "randomkey", 1, (0, 0, 0), "generic", "Returns a random key name.", write: false,
+        reach: .listing
+    ) {
+        (transaction, arguments) throws(CommandFailure) in
+        let names = try transaction.visibleKeys(matching: [UInt8(ascii: "*")], to: arguments.name)
+        let position = Int(
+            transaction.context.now.milliseconds * 1000 + transaction.context.microseconds)
+        return names.isEmpty
+            ? .null : .bytes(transaction.name(of: names[position % names.count]))
+    }
+
+    package static let time = multiKey(
+        "time", 1, (0, 0, 0), "server", "Returns the current time of this node.", write: false,
+        traits: .fast, categories: []
+    ) {
+        (transaction, _) throws(CommandFailure) in
+        let (seconds, rest) = transaction.context.now.milliseconds
+            .quotientAndRemainder(dividingBy: 1000)
+        return .array([
+            .text(String(seconds)),
+            .text(String(rest * 1000 + transaction.context.microseconds)),
+        ])
+    }
+
+    package static let publish = multiKey(
+        "publish", 3, (0, 0, 0), "pubsub",
+        "Publishes a message to the subscribers of a channel on every node.", write: false,
+        traits: [.fast, .publishes], reach: .channel
+    ) {
+        (transaction, arguments) throws(CommandFailure) in
+        let channel = try arguments[1]
+        guard channel.count <= TransactionContext.maxChannelLength else {
+            throw CommandFailure(
+                text: "ERR channel name is \(channel.count) bytes, the limit is"
+                    + " \(TransactionContext.maxChannelLength)")
+        }
+        let (payload, limit) = (try arguments[2], transaction.context.maxValueSize)
+        guard payload.count <= limit else {
+            throw CommandFailure(
+                text: "ERR message is \(payload.count) bytes, the limit is \(limit)")
+        }
+        transaction.messages.append((channel, payload))
+        transaction.meter.growth += channel.count + payload.count
+        return .count(transaction.receivers[channel] ?? 0)
+    }
+
+    package static let ping = multiKey(
+        "ping", -1, (0, 0, 0), "connection", "Returns PONG, or the given message.", write: false,
+        traits: [.fast, .allowedWhileSubscribed]
+    ) {
+        (_, arguments) throws(CommandFailure) in
+        arguments.count > 1 ? .bytes(try arguments[1]) : .status("PONG")
+    }
+
+    package static let echo = multiKey(
+        "echo", 2, (0, 0, 0), "connection", "Returns the given string.", write: false, traits: .fast
+    ) {
+        (_, arguments) throws(CommandFailure) in .bytes(try arguments[1])
+    }
+
+    private static func script(_ name: String, _ summary: String, byHash: Bool, write: Bool)
+        -> CommandDefinition
+    {
+        CommandDefinition(
+            name, -3, "scripting", summary, keys: KeySpec(movable: .afterNumKeys(2)), write: write,
+            route: .script(byHash: byHash))
+    }
 
     /// Implements SCAN in a transaction. It returns keys in the order of their name hashes, in
     /// pages of at least 1,000. The cursor is the hash at which to resume, so a script can continue
     /// the scan in a later call.
-    private static func scan(
+    private static func scanPage(
         _ transaction: inout TransactionContext, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandReply {
         guard let start = NameHashSortKey(cursor: try arguments[1]) else {
@@ -181,7 +227,7 @@ extension TransactionContext {
             position += 2
         }
         var found: [CommandReply] = []
-        let (names, next) = try transaction.withListing(matching: pattern, for: "scan") {
+        let (names, next) = try transaction.withListing(matching: pattern, for: arguments.name) {
             $0.page(from: start, count: pageSize)
         }
         if type != nil { try transaction.prepare(names) }
@@ -194,10 +240,9 @@ extension TransactionContext {
         return .array([.bytes(next?.encoded ?? [UInt8(ascii: "0")]), .array(found)])
     }
 
-    /// Defines a command that returns how many of its keys exist.
-    private static func countingCommand(_ name: String, deletes: Bool) -> MultiKeyCommand {
-        MultiKeyCommand(name, -2, (1, -1, 1), "generic", "", write: deletes) {
-            (transaction, arguments) throws(CommandFailure) in
+    /// Returns the handler of a command that counts how many of its keys exist.
+    static func countKeys(deleting deletes: Bool) -> TransactionContext.Handler {
+        { (transaction, arguments) throws(CommandFailure) in
             try transaction.prepare(arguments.rest(1).map { Key($0) })
             var count = 0
             for key in arguments.rest(1) {
@@ -211,8 +256,13 @@ extension TransactionContext {
     }
 
     /// Defines FLUSHDB or FLUSHALL as a step of a transaction, which deletes the keys one by one.
-    private static func flushCommand(_ name: String, allDatabases: Bool) -> MultiKeyCommand {
-        MultiKeyCommand(name, -1, (0, 0, 0), "server", "") {
+    private static func flushCommand(_ name: String, _ summary: String, allDatabases: Bool)
+        -> CommandDefinition
+    {
+        .multiKey(
+            name, -1, (0, 0, 0), "server", summary, traits: .dangerous,
+            categories: [.keyspace, .write], reach: .flush(allDatabases: allDatabases)
+        ) {
             (transaction, arguments) throws(CommandFailure) in
             for position in 1..<arguments.count {
                 guard ["SYNC", "ASYNC"].contains(try arguments.option(position)) else {
@@ -224,21 +274,6 @@ extension TransactionContext {
             try transaction.prepare(keys)
             for key in keys { try transaction.set(key.bytes, to: nil) }
             return .ok
-        }
-    }
-
-    static func setAll(
-        _ transaction: inout TransactionContext, _ arguments: CommandArguments
-    ) throws(CommandFailure) {
-        try arguments.requirePairs()
-        let keys = arguments.rest(1).enumerated().filter { $0.offset.isMultiple(of: 2) }
-        try transaction.prepare(keys.map { Key($0.element) })
-        for index in stride(from: 1, to: arguments.count, by: 2) {
-            try transaction.set(try arguments[index], to: StoredValue(try arguments[index + 1]))
-        }
-        // Mark the keys as overwritten only after the command has succeeded for all of them.
-        for index in stride(from: 1, to: arguments.count, by: 2) {
-            transaction.overwrittenKeys.insert(Key(try arguments[index]))
         }
     }
 }

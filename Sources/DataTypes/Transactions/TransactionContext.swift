@@ -117,8 +117,9 @@ package struct TransactionContext: Sendable {
 
     /// Whether `perform(singleKeyCommands:)` accepts the command.
     package static func isSingleKeyCommand(_ command: [[UInt8]]) -> Bool {
-        let name = String(decoding: command[0], as: UTF8.self).lowercasedKeyword
-        return command.count > 1 && handlers[name] == nil && AtomicCommand.isKnown(name)
+        guard let definition = CommandDefinition.named(command[0]) else { return false }
+        return command.count > 1 && definition.runsInTransaction
+            && definition.transactionHandler == nil
     }
 
     /// Executes consecutive single-key commands with valid numbers of arguments. Commands on
@@ -172,11 +173,17 @@ package struct TransactionContext: Sendable {
         // Multi-key commands expect text or parsed elements.
         if let edited = value, edited.isEdited { value?.bytes = edited.bytes }
         update(key, to: value, adding: batch.reduce(0) { $0 + $1.size })
-        if zip(batch, replies).contains(where: { $0.name == "set" && $1 == .ok }) {
-            overwrittenKeys.insert(key)
+        for (command, reply) in zip(batch, replies) {
+            if let definition = command.definition { noteEffect(of: definition, on: key, reply) }
         }
-        if batch.contains(where: { $0.name == "getdel" }) { deletedKeys.insert(key) }
         return replies
+    }
+
+    private mutating func noteEffect(
+        of command: CommandDefinition, on key: Key, _ reply: CommandReply
+    ) {
+        if command.route == .set, reply == .ok { overwrittenKeys.insert(key) }
+        if command.traits.contains(.deletesKey) { deletedKeys.insert(key) }
     }
 
     /// Executes a single-key command as a step of a multi-key command, and throws its error.
@@ -185,25 +192,17 @@ package struct TransactionContext: Sendable {
     }
 
     private mutating func execute(_ command: [[UInt8]]) -> CommandReply {
-        let (name, entry) = Self.entry(named: command[0])
         do throws(CommandFailure) {
-            guard let entry else {
-                throw CommandFailure(
-                    text: "ERR '\(name)' is not allowed in a transaction or script")
-            }
-            guard entry.arity < 0 ? command.count >= -entry.arity : command.count == entry.arity
-            else {
-                throw CommandFailure(text: "ERR wrong number of arguments for '\(name)' command")
-            }
-            if let handler = entry.handler {
-                return try execute(handler, CommandArguments([entry.name] + command.dropFirst()))
+            let definition = try Self.definition(of: command)
+            if let handler = definition.transactionHandler {
+                return try execute(
+                    handler, CommandArguments([definition.nameBytes] + command.dropFirst()))
             }
             guard command.count > 1 else { throw .wrongArity }
             var arguments = Array(command.dropFirst())
-            arguments[0] = entry.name
+            arguments[0] = definition.nameBytes
             let reply = try apply(AtomicCommand(arguments), to: Key(command[1]))
-            if name == "set", reply == .ok { overwrittenKeys.insert(Key(command[1])) }
-            if name == "getdel" { deletedKeys.insert(Key(command[1])) }
+            noteEffect(of: definition, on: Key(command[1]), reply)
             return reply
         } catch {
             if !error.missingChunks.isEmpty {
@@ -215,7 +214,7 @@ package struct TransactionContext: Sendable {
 
     /// Runs the handler of a multi-key command, and undoes its changes if it fails.
     private mutating func execute(
-        _ handler: MultiKeyCommand.Handler, _ arguments: CommandArguments
+        _ handler: TransactionContext.Handler, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandReply {
         // A step of a multi-key command is undone together with that command.
         let isOutermost = undoLog == nil
@@ -259,11 +258,14 @@ package struct TransactionContext: Sendable {
     /// Executes a command for a script, translating key names to and from the selected database.
     package mutating func performInScript(_ command: [[UInt8]]) -> CommandReply {
         guard meter.beginCommand() else { return .error("ERR script was stopped") }
-        guard !isReadOnly || !Self.mayWrite(command) else {
+        if isReadOnly, let definition = CommandDefinition.named(command[0]),
+            definition.runsInTransaction,
+            definition.isWrite || definition.traits.contains(.publishes)
+        {
             return .error("ERR Write commands are not allowed from read-only scripts.")
         }
         guard database > 0 else { return refusal(ofScriptCommand: command) ?? perform(command) }
-        let positions = Self.keyPositions(of: command, withPatterns: true)
+        let positions = CommandDefinition.named(command[0])?.prefixedPositions(in: command) ?? []
         let stored = DatabaseKeyPrefix.translated(command, at: positions, to: database)
         let reply = refusal(ofScriptCommand: stored) ?? perform(stored)
         return DatabaseKeyPrefix.translated(reply, from: database)

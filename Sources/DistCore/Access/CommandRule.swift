@@ -66,10 +66,6 @@ package struct CommandRule: Hashable, Sendable {
     package static let configGet = administrative("config|get")
     package static let configSet = administrative("config|set")
 
-    package static func json(_ name: String, _ access: CommandCategories) -> Self {
-        Self(name, [access, .json, .slow])
-    }
-
     /// Returns the rule of a command that only administrators may run.
     package static func administrative(_ name: String) -> Self {
         Self(name, [.admin, .slow, .dangerous])

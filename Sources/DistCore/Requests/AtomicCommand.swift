@@ -32,24 +32,15 @@ package struct AtomicCommand: Hashable, Sendable {
         isNoOp ? arguments.last.flatMap { Version(String(decoding: $0, as: UTF8.self)) } : nil
     }
 
-    /// Whether the command can be part of a batch (`init(batching:if:)`).
-    package var isBatchable: Bool {
-        !isScript && !isNoOp && !isCollectionRead && !isCompute && name != "together"
-            && !hasComplexPath
-    }
+    /// The tags of a batch and of a script, which take the place of a command name.
+    package static let batchName = "together"
+    package static let scriptName = "eval"
 
-    /// Whether this is a JSON command that may read its document many times, as a filter, a union
-    /// or a descendant segment can. Like a script, it can be slow on a small value.
-    package var hasComplexPath: Bool {
-        guard name.utf8.first == UInt8(ascii: "j"), name.hasPrefix("json.") else { return false }
-        let text = arguments.dropFirst().prefix(name == "json.get" ? .max : 1).joined()
-        let dot = UInt8(ascii: ".")
-        return text.count > 64 || text.contains { "?,".utf8.contains($0) }
-            || zip(text, text.dropFirst()).contains { $0 == (dot, dot) }
-    }
+    /// Whether the command was made by `init(batching:if:)`.
+    package var isBatch: Bool { name == Self.batchName }
 
     /// Whether the command is a Lua script, which needs an interpreter: `eval TEXT ARGUMENT…`.
-    package var isScript: Bool { arguments.count > 1 && name == "eval" }
+    package var isScript: Bool { arguments.count > 1 && name == Self.scriptName }
 
     /// The total size of the name and arguments in bytes.
     package var size: Int { arguments.reduce(0) { $0 + $1.count } }
@@ -81,7 +72,7 @@ extension AtomicCommand {
             case .hasVersion(let version): version.description
             case .meets(let precondition): precondition.text
             }
-        var arguments = [Array("together".utf8), Array(text.utf8)]
+        var arguments = [Array(Self.batchName.utf8), Array(text.utf8)]
         arguments.reserveCapacity(commands.reduce(2) { $0 + 1 + $1.arguments.count })
         var count = (number: -1, text: [UInt8]())
         for command in commands {
@@ -129,12 +120,12 @@ extension AtomicCommand {
     /// Whether this is a batch with the condition `meets`.
     package var hasPrecondition: Bool {
         arguments.count > 1 && arguments[1].first == VersionPrecondition.marker
-            && name == "together"
+            && isBatch
     }
 
     /// Whether this is a batch that executes only if the key still has a given version.
     package var hasVersionCondition: Bool {
-        name == "together" && arguments.count > 1 && !arguments[1].isEmpty
+        isBatch && arguments.count > 1 && !arguments[1].isEmpty
             && arguments[1] != [UInt8(ascii: "-")]
     }
 }

@@ -74,28 +74,24 @@ extension AtomicCommand {
     /// for any other: a script or a transaction could reach further keys.
     fileprivate func operation(on key: Key) -> Operation? {
         if isCollectionRead { return Operation(.get, key, .read) }
+        if let definition, definition.traits.contains(.clientRequest) {
+            return Operation(definition.access.rule, key, definition.isWrite ? .readWrite : .read)
+        }
         switch name {
-        case "set": return Operation(.set, key, .readWrite)
-        case "incrby", "delifeq":
-            return Operation(CommandRule(name, [.write, .string, .fast]), key, .readWrite)
-        case "json.get": return Operation(.json(name, .read), key, .read)
-        case "json.set", "json.del", "json.merge", "json.numincrby":
-            return Operation(.json(name, .write), key, .readWrite)
         case ComputeCommand.inspectName: return Operation(.get, key, .read)
         case ComputeCommand.fillName, ComputeCommand.leaseName:
             return Operation(.set, key, .readWrite)
         case CollectionUpload.commandName:
-            let rule = CommandRule("restore", [.keyspace, .write, .slow, .dangerous])
-            return Operation(rule, key, .write)
-        case "together" where isIncrementWithExpiry:
+            return Operation(CommandDefinition.rule(of: "restore"), key, .write)
+        case Self.batchName where isIncrementWithExpiry:
             return AtomicCommand("incrby").operation(on: key)
-        case "together":
+        case Self.batchName:
             // A conditional write has a condition and one command, which its length precedes.
-            guard arguments.count > 3, arguments[2].elementsEqual("\(arguments.count - 3)".utf8)
+            guard arguments.count > 3, arguments[2].elementsEqual("\(arguments.count - 3)".utf8),
+                let write = AtomicCommand([arguments[3]]).definition,
+                write.traits.contains(.conditionalRequest)
             else { return nil }
-            if arguments[3].elementsEqual("set".utf8) { return Operation(.set, key, .readWrite) }
-            return arguments[3].elementsEqual("del".utf8)
-                ? Operation(.delete, key, .readWrite) : nil
+            return Operation(write.access.rule, key, .readWrite)
         default: return nil
         }
     }

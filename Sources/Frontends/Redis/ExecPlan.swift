@@ -28,9 +28,9 @@ struct ExecPlan {
                 preconditionFailure("an unknown command was queued: \(command[0])")
             }
             var step = Step(spec: spec, arguments: command, usesHandler: true)
-            if let dataCommand = Self.dataCommand(for: command, spec.name, &node) {
+            if let dataCommand = Self.dataCommand(for: command, spec, &node) {
                 step.position = dataCommands.count
-                step.usesHandler = spec.name == "select"
+                step.usesHandler = spec.definition.route == .select
                 dataCommands.append(dataCommand)
             }
             steps.append(step)
@@ -39,15 +39,18 @@ struct ExecPlan {
 
     /// Returns the form in which a command runs in the transaction, or nil if it accesses no data.
     /// A script call that is invalid also gives nil, and gets its error from the command's handler.
-    private static func dataCommand(for command: [[UInt8]], _ name: String, _ node: inout Node)
+    private static func dataCommand(
+        for command: [[UInt8]], _ spec: RESPCommandSpec, _ node: inout Node
+    )
         -> [[UInt8]]?
     {
-        switch name {
-        case "select": return Transaction.selectedDatabase(command) == nil ? nil : command
-        case "spublish":
-            return [Array("publish".utf8), Subscriptions.shardPrefix + command[1], command[2]]
-        case "eval", "eval_ro", "evalsha", "evalsha_ro": return script(command, name, &node)
-        case "script":
+        switch (spec.definition.route, spec.execRole) {
+        case (.select, _): return Transaction.selectedDatabase(command) == nil ? nil : command
+        case (_, .shardMessage):
+            let channel = Subscriptions.shardPrefix + command[1]
+            return [CommandDefinition.publish.nameBytes, channel, command[2]]
+        case (.script, _): return script(command, spec, &node)
+        case (_, .scriptLoad):
             // A later EVALSHA of the same block needs the script before the transaction runs.
             if command.count == 3,
                 String(decoding: command[1], as: UTF8.self).uppercasedKeyword == "LOAD",
@@ -57,22 +60,22 @@ struct ExecPlan {
                 node.scripts.add(command[2])
             }
             return nil
-        default: return TransactionContext.supports(name) ? command : nil
+        default: return spec.definition.runsInTransaction ? command : nil
         }
     }
 
     /// Rewrites any call of a script as EVAL or EVAL_RO.
-    private static func script(_ command: [[UInt8]], _ name: String, _ node: inout Node)
+    private static func script(_ command: [[UInt8]], _ spec: RESPCommandSpec, _ node: inout Node)
         -> [[UInt8]]?
     {
         guard node.context.scriptEngine != nil,
             let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
         else { return nil }
-        let byHash = name.hasPrefix("evalsha")
+        let byHash = spec.definition.route == .script(byHash: true)
         let digest = byHash ? String(decoding: command[1], as: UTF8.self) : ""
         guard let text = byHash ? node.scripts[digest] : command[1] else { return nil }
         if !byHash { _ = text.withUnsafeBytes { node.scripts.source($0) } }
-        let isReadOnly = name.hasSuffix("_ro") || ScriptingCommands.forbidsWrites(text)
+        let isReadOnly = !spec.isWrite || ScriptingCommands.forbidsWrites(text)
         return [Array((isReadOnly ? "eval_ro" : "eval").utf8), text] + command[2...]
     }
 }
@@ -117,7 +120,7 @@ extension RedisConnection {
             if commandStats.isMonitored, !step.spec.traits.contains(.skipMonitor) {
                 Self.withArguments(step.arguments) { feedMonitors($0, to: &node) }
             }
-            if output.count + queue.bytes > limit, step.spec.name != "select" {
+            if output.count + queue.bytes > limit, step.spec.definition.route != .select {
                 let outcome = step.position == nil ? "was not executed" : "was executed"
                 reply(&output) {
                     $0.appendError(
@@ -129,19 +132,16 @@ extension RedisConnection {
                 reply(&output) { encoder.append(replies[position], to: step, version, &$0) }
             } else if step.position == nil, let error = refusal(ofDeferred: step, node: &node) {
                 reply(&output) { $0.appendError(error) }
-            } else if step.spec.name.hasPrefix("eval") {
+            } else if step.spec.definition.isScript {
                 let message =
                     node.context.scriptEngine == nil
                     ? ScriptError.noEngine : ScriptingCommands.error(forCall: step.arguments)
                 reply(&output) { $0.appendError(message) }
-            } else if step.spec.name == "grep" {
-                Self.withArguments(step.arguments) {
-                    GrepCommands.grep(
-                        RedisCommandContext(self), isInExec: true, $0, node: &node, output: &output)
-                }
             } else {
+                var handler = step.spec.handler
+                if case .handler(let replacement) = step.spec.execRole { handler = replacement }
                 Self.withArguments(step.arguments) {
-                    step.spec.handler(RedisCommandContext(self), $0, &node, &output)
+                    handler(RedisCommandContext(self), $0, &node, &output)
                 }
             }
         }

@@ -20,7 +20,7 @@ struct PrefixedCommand {
             return false
         }
         let copied = arguments.map { Array($0) }
-        let positions = spec.prefixedPositions(in: copied)
+        let positions = spec.definition.prefixedPositions(in: copied)
         guard !positions.isEmpty else { return false }
         var command = IOBuffer(capacity: arguments.reduce(64) { $0 + $1.count + 32 })
         command.appendCommand(DatabaseKeyPrefix.translated(copied, at: positions, to: database))

@@ -6,7 +6,7 @@ import GrepvineEngine
 package enum RedisCommandNames {
     /// The rules of all commands, each followed by those of its subcommands.
     static let rules = RESPCommandSpec.table.flatMap { spec in
-        [spec.access.rule] + spec.access.subcommands.values.sorted { $0.name < $1.name }
+        [spec.access.rule] + spec.access.subcommands.values.map(\.rule).sorted { $0.name < $1.name }
     }
 
     private static let names = Set(rules.map(\.name))

@@ -105,7 +105,7 @@ extension RedisConnection {
             error = AccessDenial.unauthenticated.redisError(user: caller.name)
         }
         guard var error else { return true }
-        if spec?.name == "exec", state.multiState != nil {
+        if spec?.traits.contains(.runsQueue) == true, state.multiState != nil {
             (state.multiState, state.watched) = (nil, nil)
             error = "EXECABORT Transaction discarded because of: " + error
         }
@@ -165,10 +165,9 @@ extension RedisConnection {
     func audit(
         _ spec: RESPCommandSpec, count: Int, node: inout Node, _ argument: (Int) -> [UInt8]
     ) {
-        guard isAudited(node), let rule = spec.access.rule(count: count, argument),
-            RESPCommandSpec.needsAudit(rule)
+        guard isAudited(node), let form = spec.access.form(count: count, argument), form.needsAudit
         else { return }
-        node.context.audit(rule.name, by: caller)
+        node.context.audit(form.rule.name, by: caller)
     }
 
     /// False for an anonymous client, whose name would say nothing.

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineEngine
 package import GrepvineReplication

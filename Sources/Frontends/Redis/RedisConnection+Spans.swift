@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineEngine
 import GrepvineReplication
 import GrepvineServices
@@ -33,7 +34,7 @@ extension RedisConnection {
             spec.accepts(arguments: parsed.command.count)
         else { return false }
         let arguments = decoder.arguments(of: parsed.command).map { Array($0) }
-        return !spec.prefixedPositions(in: arguments).isEmpty
+        return !spec.definition.prefixedPositions(in: arguments).isEmpty
     }
 
     /// Leaves the span of the command that has just been executed.

@@ -27,21 +27,19 @@ extension RedisConnection {
         let name: [UInt8]
 
         init?(_ definition: CommandDefinition) {
-            name = Array(definition.name.utf8)
+            name = definition.nameBytes
             (number, arity) = (RESPCommandSpec.number(of: definition.name), definition.arity)
             let readsElements =
-                DataCommands.elementReadCommands.contains(definition.name)
-                && ReadExtent(of: AtomicCommand(definition.name)) == nil
+                definition.readsElements && ReadExtent(of: AtomicCommand(definition.name)) == nil
             guard definition.isWrite || readsElements, name.count <= 8,
                 name.allSatisfy({ $0 >= 97 && $0 <= 122 }),
                 !RESPCommandSpec.table[number].mayNeedAudit
             else { return nil }
-            switch definition.name {
-            case "set": kind = .set
-            case "del", "unlink": kind = .delete
-            default:
-                guard DataCommands.directHandler(of: definition.name) == nil else { return nil }
-                kind = readsElements ? .elementRead : .atomic
+            switch definition.route {
+            case .set: kind = .set
+            case .delete: kind = .delete
+            case nil: kind = readsElements ? .elementRead : .atomic
+            default: return nil
             }
         }
     }

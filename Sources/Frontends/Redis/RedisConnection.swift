@@ -377,7 +377,7 @@ package final class RedisConnection {
             audit(spec, count: arguments.count, node: &node) { Array(arguments[$0]) }
         }
         if state.tracking != nil {
-            let queued = spec.name == "exec" ? state.multiState?.commands : nil
+            let queued = spec.traits.contains(.runsQueue) ? state.multiState?.commands : nil
             state.tracking?.begin(spec, queued: queued)
         }
         let firstNumber = queue.nextNumber

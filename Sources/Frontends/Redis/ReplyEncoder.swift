@@ -64,7 +64,7 @@ struct ReplyEncoder {
         _ output: inout IOBuffer
     ) {
         var nullEncoding = AtomicCommand.NullEncoding.bulkString
-        if Self.nullArrayCommands.contains(step.spec.name) {
+        if step.spec.definition.usesNullArray {
             nullEncoding = .array
         } else if step.arguments.count > 1 {
             nullEncoding =
@@ -74,9 +74,6 @@ struct ReplyEncoder {
             DatabaseKeyPrefix.translated(reply, from: database), nullEncoding: nullEncoding,
             version, to: &output)
     }
-
-    private static let nullArrayCommands = Set(
-        TransactionContext.commands.filter(\.usesNullArray).map(\.name))
 
     func result(of command: AtomicCommand, on value: inout StoredValue?) -> CommandReply {
         command.apply(
@@ -197,17 +194,19 @@ extension AtomicCommand {
     enum NullEncoding { case bulkString, array, arrayElements, lastArrayElement }
 
     var nullEncoding: NullEncoding {
-        switch name {
-        case "lpop" where arguments.count > 1, "rpop" where arguments.count > 1: .array
-        case "zrank" where arguments.count > 2, "zrevrank" where arguments.count > 2: .array
-        case "geopos": .arrayElements
-        case "xpending" where arguments.count == 2: .lastArrayElement
+        guard let definition else { return .bulkString }
+        return switch definition.elements {
+        case .pop where definition.collection == .list && arguments.count > 1: .array
+        case .rank where arguments.count > 2: .array
+        case _ where definition.traits.contains(.nullArrayElements): .arrayElements
+        case _ where definition.traits.contains(.nullArrayInSummary) && arguments.count == 2:
+            .lastArrayElement
         default: .bulkString
         }
     }
 }
 
-extension MultiKeyCommand {
+extension CommandDefinition {
     /// Whether the command replies with a null array, not a null string, when it finds nothing.
-    var usesNullArray: Bool { blocking != .never || keys.movable != .none }
+    var usesNullArray: Bool { blocking != .never || keys.movable != .none && !isScript }
 }

@@ -15,9 +15,9 @@ struct TrackingState {
 
     /// The ACL rule whose key patterns limit the names in broadcasts and redirected messages.
     static let rule: CommandRule = {
-        guard let rule = RESPCommandSpec.named(Array("client".utf8))?.access.subcommands["tracking"]
+        guard let form = RESPCommandSpec.named(Array("client".utf8))?.access.subcommands["tracking"]
         else { preconditionFailure("CLIENT TRACKING has no ACL rule") }
-        return rule
+        return form.rule
     }()
 
     var options = TrackingOptions()
@@ -49,7 +49,7 @@ struct TrackingState {
     mutating func begin(_ spec: RESPCommandSpec, queued: [[[UInt8]]]?) {
         let specs = queued?.compactMap { RESPCommandSpec.named($0[0]) } ?? [spec]
         // CLIENT CACHING inside a block runs after the block's reads.
-        let mayOptIn = queued != nil && specs.contains { $0.name == "client" }
+        let mayOptIn = queued != nil && specs.contains { $0.traits.contains(.setsCaching) }
         let isSelected =
             switch selection {
             case .all: true
@@ -57,7 +57,7 @@ struct TrackingState {
             case .optOut: !isOverridden
             }
         cachesReply = isSelected && specs.contains { $0.mayReadKeys }
-        if spec.name != "client", spec.name != "multi" { isOverridden = false }
+        if !spec.traits.contains(.keepsCaching) { isOverridden = false }
     }
 
     /// The flags of CLIENT TRACKINGINFO.
@@ -76,8 +76,8 @@ extension RESPCommandSpec {
     /// Whether the command is a script or a read-only command with keys, whose reply a client may
     /// cache.
     fileprivate var mayReadKeys: Bool {
-        name.hasPrefix("eval")
-            || !isWrite && (keys.step > 0 || keys.movable != .none) && name != "watch"
+        definition.isScript
+            || !isWrite && (keys.step > 0 || keys.movable != .none) && !traits.contains(.uncached)
     }
 }
 

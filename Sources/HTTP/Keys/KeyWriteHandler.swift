@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineEngine
@@ -33,7 +34,7 @@ struct KeyWriteHandler: HTTPHandler {
     {
         // The outcome of a precondition reveals the version.
         let access: KeyAccess = isConditional ? .readWrite : .write
-        let rule: CommandRule = isPatch ? .json("json.merge", .write) : isDelete ? .delete : .set
+        let rule = isPatch ? CommandDefinition.rule(of: "json.merge") : isDelete ? .delete : .set
         try call.authorize(Operation(rule, keys: [(request.key.bytes, access)]), &node)
         if isConditional, request.level == .all {
             throw .badRequest("a quorum decides a conditional write or patch, so it cannot use ALL")

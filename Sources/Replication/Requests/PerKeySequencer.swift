@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
 
 /// Executes a connection's requests for the same key in order (design decision 0032).

@@ -103,8 +103,7 @@ package struct ReplySizeEstimator {
     ) {
         guard
             replica.store.hasLargeRecords || replica.store.chunks > 0 || !remoteChunkedKeys.isEmpty,
-            // Of the writes, only removals and GETSET return what is stored.
-            !command.isWriteCommand || command.growth == .never || command.name == "getset"
+            command.isBatch || ReadExtent(of: command) != nil
         else { return }
         for command in command.batchedCommands ?? [command] {
             guard let extent = ReadExtent(of: command) else { continue }

@@ -37,11 +37,7 @@ extension Transaction {
     /// not be kept in memory.
     var isBlind: Bool {
         guard case .command(let command) = body else { return false }
-        return ["mset", "del", "unlink"].contains(Self.name(of: command))
-    }
-
-    private static func name(of command: [[UInt8]]) -> String {
-        String(decoding: command[0], as: UTF8.self).lowercasedKeyword
+        return CommandDefinition.named(command[0])?.traits.contains(.blind) == true
     }
 
     private static func keys(of command: [[UInt8]], in database: Int) -> [Key] {
@@ -53,7 +49,8 @@ extension Transaction {
 
     /// Returns the `KEYS` of a well-formed EVAL or EVAL_RO, and nil for any other command.
     private static func scriptKeys(of command: [[UInt8]]) -> ArraySlice<[UInt8]>? {
-        guard command.count > 2, ["eval", "eval_ro"].contains(name(of: command)),
+        guard command.count > 2,
+            CommandDefinition.named(command[0])?.route == .script(byHash: false),
             let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
         else { return nil }
         return command[3..<3 + Int(count)]
@@ -61,7 +58,7 @@ extension Transaction {
 
     /// Returns the database that a valid SELECT selects, and nil for any other command.
     package static func selectedDatabase(_ command: [[UInt8]]) -> Int? {
-        guard command.count == 2, name(of: command) == "select",
+        guard command.count == 2, CommandDefinition.named(command[0])?.route == .select,
             let number = Int(String(decoding: command[1], as: UTF8.self)),
             (0..<DatabaseKeyPrefix.count).contains(number)
         else { return nil }
@@ -117,7 +114,7 @@ extension Transaction {
             return transactionContext.perform(command)
         }
         guard !transactionContext.isIncomplete else { return .null }
-        transactionContext.isReadOnly = Self.name(of: command) == "eval_ro"
+        transactionContext.isReadOnly = CommandDefinition.named(command[0])?.isWrite != true
         // The engine decides whether the script's writes are kept.
         return engine?.run(
             command[1], keys: Array(keys), arguments: command[keys.endIndex...],

@@ -144,15 +144,7 @@ extension KeyChange.Kind {
         case .removed, .absentKeyDeleted: nil
         case .deleted: "del"
         case .expired: "expired"
-        case .written(let type):
-            switch type.redisName {
-            case "hash": "hset"
-            case "list": "rpush"
-            case "set": "sadd"
-            case "zset": "zadd"
-            case "stream": "xadd"
-            default: "set"
-            }
+        case .written(let type): CommandDefinition.event(forWriteOf: type)
         }
     }
 }

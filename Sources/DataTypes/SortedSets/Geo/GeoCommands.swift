@@ -6,7 +6,7 @@ extension AtomicCommand {
     static let geoCommands: [CommandDefinition] = [
         .writes(
             "geoadd", -5, "geo",
-            "Adds members with their longitude and latitude to a geospatial index."
+            "Adds members with their longitude and latitude to a geospatial index.", access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in
             var command = [Array("zadd".utf8)]
@@ -44,7 +44,8 @@ extension AtomicCommand {
         },
         .reads(
             "geopos", -2, "geo",
-            "Returns the longitude and latitude of members of a geospatial index."
+            "Returns the longitude and latitude of members of a geospatial index.",
+            traits: .nullArrayElements
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try replyPerMember(value, arguments) { .point($0) }
@@ -91,36 +92,39 @@ extension AtomicCommand {
 }
 
 extension TransactionContext {
-    static let geoCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let geoCommands: [CommandDefinition] = [
+        .multiKey(
             "geosearch", -7, (1, 1, 1), "geo",
             "Returns the members of a geospatial index that lie within a circle or a box.",
-            write: false
+            write: false, traits: .returnsSelection
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            try search(&transaction, arguments[1], try GeoSearch(arguments, from: 2))
+            try search(&transaction, arguments[1], try GeoSearch(arguments, from: 2, stores: false))
         },
-        MultiKeyCommand(
+        .multiKey(
             "geosearchstore", -8, (1, 2, 1), "geo",
-            "Stores the members of a geospatial index that lie within a circle or a box."
+            "Stores the members of a geospatial index that lie within a circle or a box.",
+            access: (.write, .read)
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            var query = try GeoSearch(arguments, from: 3)
+            var query = try GeoSearch(arguments, from: 3, stores: true)
             guard query.replyOptions.isEmpty else { throw .syntax }
             query.target = try arguments[1]
             return try search(&transaction, arguments[2], query)
         },
-        radius("georadius", write: true), radius("georadius_ro", write: false),
-        radius("georadiusbymember", write: true), radius("georadiusbymember_ro", write: false),
+        radius("georadius", isByMember: false, write: true),
+        radius("georadius_ro", isByMember: false, write: false),
+        radius("georadiusbymember", isByMember: true, write: true),
+        radius("georadiusbymember_ro", isByMember: true, write: false),
     ]
 
-    private static func radius(_ name: String, write: Bool) -> MultiKeyCommand {
-        let isByMember = name.contains("bymember")
-        return MultiKeyCommand(
+    private static func radius(_ name: String, isByMember: Bool, write: Bool) -> CommandDefinition {
+        .multiKey(
             name, isByMember ? -5 : -6, (1, 1, 1), "geo",
             "Finds the members of a geospatial index within a radius. Superseded by"
                 + " GEOSEARCH.",
-            movable: write ? .afterStore(from: isByMember ? 5 : 6) : .none, write: write
+            movable: write ? .afterStore(from: isByMember ? 5 : 6) : .none, write: write,
+            traits: write ? [] : .returnsSelection, access: (.read, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
             var search = GeoSearch()
@@ -132,7 +136,7 @@ extension TransactionContext {
             let position = isByMember ? 3 : 4
             search.unit = try AtomicCommand.unit(arguments[position + 1])
             search.shape = .circle(radius: try GeoSearch.length(arguments[position]) * search.unit)
-            try search.parse(arguments, from: position + 2, mayStore: write)
+            try search.parse(arguments, from: position + 2, isGeoSearch: false, stores: write)
             return try Self.search(&transaction, arguments[1], search)
         }
     }
@@ -157,9 +161,9 @@ extension TransactionContext {
 
 extension GeoSearch {
     /// Parses the GEOSEARCH arguments that follow the key.
-    init(_ arguments: CommandArguments, from start: Int) throws(CommandFailure) {
+    init(_ arguments: CommandArguments, from start: Int, stores: Bool) throws(CommandFailure) {
         self.init()
-        try parse(arguments, from: start, mayStore: false)
+        try parse(arguments, from: start, isGeoSearch: true, stores: stores)
         guard (member == nil) != (centre == nil) else {
             throw CommandFailure(
                 text: "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for"
@@ -173,9 +177,10 @@ extension GeoSearch {
     }
 
     mutating func parse(
-        _ arguments: CommandArguments, from start: Int, mayStore: Bool
+        _ arguments: CommandArguments, from start: Int, isGeoSearch: Bool, stores: Bool
     ) throws(CommandFailure) {
-        let isGeoSearch = arguments.name.hasPrefix("geosearch")
+        // GEOSEARCHSTORE has its destination before the options.
+        let mayStore = stores && !isGeoSearch
         var index = start
         while index < arguments.count {
             let option = String(decoding: try arguments[index], as: UTF8.self).uppercasedKeyword
@@ -198,7 +203,7 @@ extension GeoSearch {
                 index += 1
                 guard index < arguments.count else { throw .syntax }
                 (target, storesDistances) = (try arguments[index], option == "STOREDIST")
-            case "STOREDIST" where arguments.name == "geosearchstore": storesDistances = true
+            case "STOREDIST" where stores: storesDistances = true
             case "FROMMEMBER" where isGeoSearch:
                 index += 1
                 member = try arguments[index]

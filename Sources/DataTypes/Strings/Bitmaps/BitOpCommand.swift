@@ -2,16 +2,16 @@ import GrepvineDistCore
 
 /// The BITOP command.
 extension TransactionContext {
-    static let bitmapCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let bitmapCommands: [CommandDefinition] = [
+        .multiKey(
             "bitop", -4, (2, -1, 1), "bitmap",
             "Computes the bitwise AND, OR, XOR or NOT of strings and stores the result.",
-            bitOperation)
+            access: (.write, .read), bitOperation)
     ]
 
     /// Implements `BITOP (AND | OR | XOR | NOT) DESTINATION KEY…`. Shorter strings are padded with
     /// zero bytes.
-    private static let bitOperation: MultiKeyCommand.Handler = {
+    private static let bitOperation: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let operation = try arguments.option(1)
         guard ["AND", "OR", "XOR", "NOT"].contains(operation) else { throw .syntax }

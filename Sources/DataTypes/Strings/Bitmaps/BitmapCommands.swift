@@ -5,7 +5,7 @@ extension AtomicCommand {
     static let bitmapCommands: [CommandDefinition] = [
         .writes(
             "setbit", 4, "bitmap",
-            "Sets or clears the bit at an offset and returns its previous value."
+            "Sets or clears the bit at an offset and returns its previous value.", work: .padToBit
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let offset = try bitOffset(arguments[1], context)
@@ -20,7 +20,7 @@ extension AtomicCommand {
         },
         .reads(
             "getbit", 3, "bitmap",
-            "Returns the bit at an offset, or 0 beyond the end of the string."
+            "Returns the bit at an offset, or 0 beyond the end of the string.", traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
             let offset = try bitOffset(arguments[1], context)
@@ -60,9 +60,10 @@ extension AtomicCommand {
         .writes(
             "bitfield", -2, "bitmap",
             "Reads, sets and increments integer fields of arbitrary width in a string.",
-            bitField),
+            reach: .writesOnlyWith(options: ["set", "incrby"]), work: .padToFields, bitField),
         .reads(
-            "bitfield_ro", -2, "bitmap", "Reads integer fields of arbitrary width from a string."
+            "bitfield_ro", -2, "bitmap", "Reads integer fields of arbitrary width from a string.",
+            traits: .fast
         ) {
             (value, arguments, context) throws(CommandFailure) in
             for index in stride(from: 1, to: arguments.count, by: 3) {

@@ -179,17 +179,17 @@ extension HyperLogLog {
 }
 
 extension TransactionContext {
-    static let hyperLogLogCommands: [MultiKeyCommand] = [
-        MultiKeyCommand(
+    static let hyperLogLogCommands: [CommandDefinition] = [
+        .multiKey(
             "pfcount", -2, (1, -1, 1), "hyperloglog",
             "Returns the approximate cardinality of the union of HyperLogLogs.", write: false
         ) {
             (transaction, arguments) throws(CommandFailure) in
             .integer(try merged(&transaction, arguments.rest(1)).estimate)
         },
-        MultiKeyCommand(
+        .multiKey(
             "pfmerge", -2, (1, -1, 1), "hyperloglog",
-            "Merges HyperLogLogs into the destination key."
+            "Merges HyperLogLogs into the destination key.", access: (.readWrite, .read)
         ) {
             (transaction, arguments) throws(CommandFailure) in
             let sum = try merged(&transaction, arguments.rest(1))
@@ -217,7 +217,10 @@ extension TransactionContext {
 
 extension AtomicCommand {
     static let hyperLogLogCommands: [CommandDefinition] = [
-        .writes("pfadd", -2, "hyperloglog", "Adds elements to a HyperLogLog.") {
+        .writes(
+            "pfadd", -2, "hyperloglog", "Adds elements to a HyperLogLog.", traits: .fast,
+            access: .write
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             var hyperLogLog = try hyperLogLog(value)
             var hasChanged = hyperLogLog == nil

@@ -10,27 +10,34 @@ enum ClusterCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "cluster", -2, "cluster",
-            "Reports the cluster's nodes and hash slots. See CLUSTER HELP."
+            "Reports the cluster's nodes and hash slots. See CLUSTER HELP.",
+            subcommands: [
+                Subcommands("countkeysinslot getkeysinslot keyslot", []),
+                Subcommands("help info myid nodes shards slots", []),
+                Subcommands("replicas slaves", [.admin, .dangerous]),
+            ]
         ) { cluster($0, $1, node: $2, output: &$3) }
     ]
 
     /// Connection modes of Redis Cluster, which have no effect here.
     static let modeSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "readonly", 1, "cluster", "Has no effect, because no node is listed as a replica.", noOp
-        ),
+            "readonly", 1, "cluster", "Has no effect, because no node is listed as a replica.",
+            traits: .fast, categories: .connection, noOp),
         RESPCommandSpec(
-            "readwrite", 1, "cluster",
-            "Has no effect, because no node is listed as a replica.", noOp),
+            "readwrite", 1, "cluster", "Has no effect, because no node is listed as a replica.",
+            traits: .fast, categories: .connection, noOp),
         RESPCommandSpec(
             "asking", 1, "cluster",
-            "Has no effect; accepted for compatibility with Redis Cluster clients.", noOp),
+            "Has no effect; accepted for compatibility with Redis Cluster clients.", traits: .fast,
+            categories: .connection, noOp),
     ]
 
     /// Commands that Redis does not have.
     static let extensionSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "explain", 2, "grepvine", "Returns the slot, partition, owners and route of a key."
+            "explain", 2, "grepvine", "Returns the slot, partition, owners and route of a key.",
+            categories: [.keyspace, .read], reach: .keyName
         ) {
             client, arguments, node, _ in
             let request = Request.explain(Key(Array(arguments[1])))

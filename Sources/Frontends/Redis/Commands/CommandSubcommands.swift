@@ -168,9 +168,9 @@ enum CommandSubcommands {
             output.appendBulk(spec.name)
             output.appendMapHeader(2, client.state.version)
             output.appendBulk("summary")
-            output.appendBulk(spec.summary)
+            output.appendBulk(spec.definition.summary)
             output.appendBulk("group")
-            output.appendBulk(spec.group)
+            output.appendBulk(spec.definition.group)
         }
     }
 }

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
@@ -7,42 +8,44 @@ import GrepvineTransport
 /// Commands that inspect or change the connection itself.
 enum ConnectionCommands {
     static let specs: [RESPCommandSpec] = [
-        RESPCommandSpec(
-            "ping", -1, "connection", "Returns PONG, or the given message.",
-            traits: .allowedWhileSubscribed
-        ) {
+        RESPCommandSpec(.ping) {
             ping($0, $1, output: &$3)
         },
-        RESPCommandSpec("echo", 2, "connection", "Returns the given string.") {
+        RESPCommandSpec(.echo) {
             client, arguments, _, output in
             client.reply(&output) { $0.appendBulk(arguments[1]) }
         },
         RESPCommandSpec(
             "hello", -1, "connection",
             "Selects RESP2 or RESP3, optionally logs in, and returns the server's properties.",
-            traits: [.skipMonitor, .noAuthentication]
+            traits: [.fast, .skipMonitor, .noAuthentication]
         ) { hello($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "auth", -2, "connection", "Logs in with a user name and a password, or with a token.",
-            traits: [.skipMonitor, .noAuthentication]
+            traits: [.fast, .skipMonitor, .noAuthentication]
         ) { auth($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "client", -2, "connection", "Inspects and manages client connections. See CLIENT HELP."
+            "client", -2, "connection", "Inspects and manages client connections. See CLIENT HELP.",
+            traits: [.keepsCaching, .setsCaching],
+            subcommands: [
+                Subcommands("caching capa getname getredir help id info no-touch", .connection),
+                Subcommands("setinfo setname tracking trackinginfo", .connection),
+                Subcommands("reply", .connection, traits: .noMulti),
+                Subcommands("kill list no-evict unblock", [.admin, .dangerous, .connection]),
+            ]
         ) {
             ClientSubcommands.run($0, $1, node: &$2, output: &$3)
         },
-        RESPCommandSpec(
-            "select", 2, "connection", "Selects the database, 0 to 15, for this connection."
-        ) {
+        RESPCommandSpec(.select) {
             select($0, $1, output: &$3)
         },
         RESPCommandSpec(
             "reset", 1, "connection", "Resets the connection to its initial state.",
-            traits: [.notQueued, .allowedWhileSubscribed, .noAuthentication]
+            traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication]
         ) { client, _, node, output in reset(client, node: &node, output: &output) },
         RESPCommandSpec(
             "quit", -1, "connection", "Closes the connection.",
-            traits: [.notQueued, .allowedWhileSubscribed, .noAuthentication]
+            traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication]
         ) { client, _, _, output in
             client.reply(&output) { $0.appendOK() }
             client.close()
@@ -53,7 +56,8 @@ enum ConnectionCommands {
     static let extensionSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "consistency", -1, "grepvine",
-            "Returns or sets the connection's consistency level: ONE, LOCAL_QUORUM, QUORUM or ALL."
+            "Returns or sets the connection's consistency level: ONE, LOCAL_QUORUM, QUORUM or ALL.",
+            traits: .fast, categories: .connection
         ) { consistency($0, $1, $2, output: &$3) }
     ]
 

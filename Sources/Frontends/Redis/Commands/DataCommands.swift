@@ -7,26 +7,31 @@ import GrepvineTransport
 /// The commands of the data types (hashes, lists, sets, streams and so on). They are declared and
 /// implemented with their types; these handlers only submit them to the node.
 enum DataCommands {
-    static let specs =
-        AtomicCommand.commands.map(spec(for:)) + TransactionContext.commands.map(spec(for:))
+    static let specs: [RESPCommandSpec] =
+        AtomicCommand.commands.map { RESPCommandSpec($0, handler(of: $0)) }
+        + TransactionContext.commands.map { command in
+            RESPCommandSpec(command) { runMultiKey($0, command, $1, node: &$2, output: &$3) }
+        }
 
-    private static func spec(for command: CommandDefinition) -> RESPCommandSpec {
-        RESPCommandSpec(
-            command.name, command.arity, command.group, command.summary,
-            write: command.isWrite, keys: command.keys.keySpec,
-            directHandler(of: command.name) ?? defaultHandler(of: command))
-    }
-
-    /// The handler of a command that is not always an atomic command or an evaluated read.
-    static func directHandler(of name: String) -> RESPCommandSpec.Handler? {
-        StringCommands.directHandlers[name] ?? GenericCommands.directHandlers[name]
-    }
-
-    private static func spec(for command: MultiKeyCommand) -> RESPCommandSpec {
-        RESPCommandSpec(
-            command.name, command.arity, command.group, command.summary, write: command.isWrite,
-            keys: command.keys
-        ) { runMultiKey($0, command, $1, node: &$2, output: &$3) }
+    /// Returns the handler of a single-key command. A route uses an ordinary read or write where
+    /// possible, to avoid a Paxos round.
+    private static func handler(of command: CommandDefinition) -> RESPCommandSpec.Handler {
+        switch command.route {
+        case .value: return { read($0, .get, $1, node: &$2, output: $3) }
+        case .length: return { read($0, .length, $1, node: &$2, output: $3) }
+        case .existence: return { read($0, .existingCount, $1, node: &$2, output: $3) }
+        case .type: return { read($0, .type, $1, node: &$2, output: $3) }
+        case .ttl(let milliseconds):
+            return { read($0, .ttl(milliseconds: milliseconds), $1, node: &$2, output: $3) }
+        case .expiryTime(let milliseconds):
+            return { read($0, .expiryTime(milliseconds: milliseconds), $1, node: &$2, output: $3) }
+        case .set: return { StringCommands.set($0, $1, node: &$2, output: &$3) }
+        case .setWithTTL(let milliseconds):
+            let unit: ExpiryFormat = milliseconds ? .milliseconds : .seconds
+            return { StringCommands.set($0, expiring: unit, $1, node: &$2, output: &$3) }
+        case .delete: return { GenericCommands.delete($0, $1, node: &$2, output: $3) }
+        case .script, .select, nil: return defaultHandler(of: command)
+        }
     }
 
     /// Submits one read for each key argument of the command.
@@ -40,25 +45,18 @@ enum DataCommands {
             output: output)
     }
 
-    /// Read-only commands that access the elements of a collection, which may be stored in separate
-    /// chunks.
-    static let elementReadCommands = Set(
-        AtomicCommand.commands.filter {
-            !$0.isWrite && ["hash", "list", "set", "sortedset", "stream"].contains($0.group)
-        }.map(\.name) + ["dump"]
-    ).subtracting(["hlen", "llen", "scard", "zcard", "xlen"])
-
-    /// Returns the handler of a single-key command. A write, or a read of a collection that may be
+    /// Returns the handler if there is no route. A write, or a read of a collection that may be
     /// split into separately stored chunks, runs as an atomic command (with Paxos). Any other read
     /// fetches the value and evaluates the command locally.
     private static func defaultHandler(of definition: CommandDefinition) -> RESPCommandSpec.Handler
     {
         guard !definition.isWrite else { return { write($0, $1, node: &$2, output: $3) } }
         let withoutArguments = AtomicCommand(definition.name)
-        let readsElements = elementReadCommands.contains(definition.name)
-        let mayRepeat = repeatingCommands.contains(definition.name)
+        let readsElements = definition.readsElements
+        let isRandom = definition.elements == .random
+        let mayRepeat = isRandom || definition.elements == .values
         return { client, arguments, node, output in
-            if mayRepeat, hasInflatedReply(definition.name, arguments, node: &node) {
+            if mayRepeat, hasInflatedReply(arguments, isRandom: isRandom, node: &node) {
                 let transaction = Transaction(.command(arguments.map { Array($0) }))
                 return client.submit(
                     PendingCommand(
@@ -82,17 +80,16 @@ enum DataCommands {
         }
     }
 
-    private static let repeatingCommands = ["hmget", "srandmember", "hrandfield", "zrandmember"]
     /// How often an ordinary read may repeat elements.
     static let maxRepeats = 8
 
     /// Returns whether a reply may be far larger than the value, for which a read reserves memory.
     /// The command then runs as a transaction, whose reply is measured before it is encoded.
     private static func hasInflatedReply(
-        _ name: String, _ arguments: RESPArguments, node: inout Node
+        _ arguments: RESPArguments, isRandom: Bool, node: inout Node
     ) -> Bool {
         var repeats = arguments.count - 2
-        if name != "hmget", repeats > 0 {
+        if isRandom, repeats > 0 {
             repeats = -Int(max(Int64(decimal: Array(arguments[2])) ?? 0, -(1 << 20)))
         }
         guard repeats > maxRepeats else { return false }
@@ -100,7 +97,7 @@ enum DataCommands {
         let length = node.replica.valueLength(of: key, Partition(of: key))
         let size = max(length, node.expectedBytes(arguments[1]))
         guard repeats * (size + 64) > ConnectionBudget.allowance else { return false }
-        return name != "hmget"
+        return isRandom
             || repeats - Set(arguments.dropFirst(2).map { Array($0) }).count > maxRepeats
     }
 
@@ -150,7 +147,7 @@ enum DataCommands {
 
     /// Runs a multi-key or blocking command as a transaction.
     private static func runMultiKey(
-        _ client: RedisCommandContext, _ command: MultiKeyCommand, _ arguments: RESPArguments,
+        _ client: RedisCommandContext, _ command: CommandDefinition, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
     ) {
         let argv = arguments.map { Array($0) }
@@ -171,7 +168,7 @@ enum DataCommands {
     /// Parses the timeout of a blocking command. Returns nil if the command does not block; a
     /// timeout of 0 blocks indefinitely.
     private static func blockingTimeout(
-        _ blocking: MultiKeyCommand.BlockingTimeout, _ argv: [[UInt8]]
+        _ blocking: CommandDefinition.BlockingTimeout, _ argv: [[UInt8]]
     ) throws(RESPArgumentError) -> Duration? {
         var text = argv[1]
         var unit = 1000.0
@@ -195,4 +192,9 @@ enum DataCommands {
         return timeout == 0 || timeout > 1e9
             ? .seconds(Int64.max) : .milliseconds(Int64(timeout * unit))
     }
+}
+
+extension CommandDefinition {
+    /// Whether the command only reads elements of a collection, which may be in separate chunks.
+    var readsElements: Bool { !isWrite && elements != nil && elements != .count }
 }

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineQueries
@@ -7,32 +8,20 @@ import GrepvineTransport
 /// Commands that count, list or delete the keys of the whole cluster.
 enum KeyspaceCommands {
     static let specs: [RESPCommandSpec] = [
-        RESPCommandSpec(
-            "dbsize", 1, "server",
-            "Returns the number of keys in the selected database, across the cluster."
-        ) {
+        RESPCommandSpec(.dbsize) {
             countKeys($0, $1, node: &$2, output: $3)
         },
-        RESPCommandSpec("keys", 2, "generic", "Returns all key names that match a pattern.") {
+        RESPCommandSpec(.keys) {
             listKeys($0, $1, node: &$2, output: &$3)
         },
-        RESPCommandSpec("randomkey", 1, "generic", "Returns a random key name.") {
+        RESPCommandSpec(.randomkey) {
             randomKey($0, $1, node: &$2, output: $3)
         },
-        RESPCommandSpec(
-            "scan", -2, "generic",
-            "Iterates over the key names of the cluster. Supports MATCH, COUNT and TYPE."
-        ) {
+        RESPCommandSpec(.scan) {
             scan($0, $1, node: &$2, output: &$3)
         },
-        RESPCommandSpec(
-            "flushall", -1, "server", "Deletes all keys of all databases, on every node.",
-            write: true
-        ) { flush($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec(
-            "flushdb", -1, "server", "Deletes all keys of the selected database, on every node.",
-            write: true
-        ) {
+        RESPCommandSpec(.flushall) { flush($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(.flushdb) {
             flush($0, onlyDatabase: true, $1, node: &$2, output: &$3)
         },
     ]

@@ -9,12 +9,12 @@ import GrepvineTransport
 enum PubSubCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "subscribe", -2, "pubsub", "Subscribes to channels.",
-            traits: .allowedWhileSubscribed
+            "subscribe", -2, "pubsub", "Subscribes to channels.", traits: .allowedWhileSubscribed,
+            reach: .channels(from: 1)
         ) { subscribe($0, to: .channel, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "psubscribe", -2, "pubsub", "Subscribes to all channels that match the given patterns.",
-            traits: .allowedWhileSubscribed
+            traits: .allowedWhileSubscribed, reach: .channelPatterns
         ) { subscribe($0, to: .pattern, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "unsubscribe", -1, "pubsub",
@@ -28,7 +28,7 @@ enum PubSubCommands {
         ) { unsubscribe($0, from: .pattern, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "ssubscribe", -2, "pubsub", "Subscribes to shard channels.",
-            traits: .allowedWhileSubscribed
+            traits: .allowedWhileSubscribed, reach: .channels(from: 1)
         ) { subscribe($0, to: .shard, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "sunsubscribe", -1, "pubsub",
@@ -37,15 +37,17 @@ enum PubSubCommands {
         ) { unsubscribe($0, from: .shard, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "spublish", 3, "pubsub",
-            "Publishes a message to the subscribers of a shard channel on every node."
+            "Publishes a message to the subscribers of a shard channel on every node.",
+            traits: .fast, reach: .channel, exec: .shardMessage
         ) { publish($0, toShard: true, $1, node: &$2, output: &$3) },
-        RESPCommandSpec(
-            "publish", 3, "pubsub",
-            "Publishes a message to the subscribers of a channel on every node."
-        ) { publish($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(.publish) { publish($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "pubsub", -2, "pubsub",
-            "Inspects subscriptions: CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB."
+            "Inspects subscriptions: CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB.",
+            subcommands: [
+                Subcommands("channels numpat shardchannels", .pubSub),
+                Subcommands("numsub shardnumsub", .pubSub, reach: .channels(from: 2)),
+            ]
         ) {
             pubsub($0, $1, node: &$2, output: &$3)
         },

@@ -10,49 +10,41 @@ struct RESPCommandSpec: Sendable {
     typealias Handler =
         @Sendable (RedisCommandContext, RESPArguments, inout Node, inout IOBuffer) -> Void
 
-    /// Flags that change how a command is dispatched.
-    struct Traits: OptionSet {
-        let rawValue: UInt8
-
-        /// The command runs immediately after MULTI instead of being queued for EXEC.
-        static let notQueued = Traits(rawValue: 1)
-        /// The command is allowed for a RESP2 client in subscribed mode.
-        static let allowedWhileSubscribed = Traits(rawValue: 2)
-        /// The arguments may hold a secret, so MONITOR and SLOWLOG leave the command out.
-        static let skipMonitor = Traits(rawValue: 4)
-        /// Every client may send the command, also before it has logged in.
-        static let noAuthentication = Traits(rawValue: 8)
+    /// The special treatment that a queued command gets from EXEC.
+    enum ExecRole {
+        /// The transaction publishes the message on a shard channel.
+        case shardMessage
+        /// A script that the command loads is available to the transaction.
+        case scriptLoad
+        /// The handler that replaces the usual one.
+        case handler(Handler)
     }
 
-    let name: String
-    /// Number of arguments, including the command name. As in Redis, -N means at least N.
-    let arity: Int
-    let isWrite: Bool
-    let keys: KeySpec
-    let traits: Traits
+    let definition: CommandDefinition
+    let handler: Handler
+    let execRole: ExecRole?
     /// Whether the command or one of its subcommands goes to the audit log.
     let mayNeedAudit: Bool
-    let group: String
-    let summary: String
-    let handler: Handler
     /// The command's index in the table.
     private(set) var number = 0
 
+    init(_ definition: CommandDefinition, exec: ExecRole? = nil, _ handler: @escaping Handler) {
+        (self.definition, execRole, self.handler) = (definition, exec, handler)
+        let access = definition.access
+        mayNeedAudit = ([access.command] + access.subcommands.values).contains { $0.needsAudit }
+    }
+
+    /// Declares a command that only the front end implements. See `CommandDefinition`.
     init(
-        _ name: String, _ arity: Int, _ group: String, _ summary: String, write: Bool = false,
-        keys: KeySpec = KeySpec(), traits: Traits = [],
-        _ handler: @escaping Handler
+        _ name: String, _ arity: Int, _ group: String, _ summary: String, keys: KeySpec = KeySpec(),
+        traits: CommandTraits = [], categories: CommandCategories? = nil,
+        access: CommandAccess.KeyRights? = nil, reach: CommandAccess.Reach? = nil,
+        subcommands: [Subcommands] = [], exec: ExecRole? = nil, _ handler: @escaping Handler
     ) {
-        self.name = name
-        self.arity = arity
-        isWrite = write
-        self.keys = keys
-        self.traits = traits
-        let access = CommandAccess(name, group: group, isWrite: write, keys: keys)
-        mayNeedAudit = ([access.rule] + access.subcommands.values).contains(where: Self.needsAudit)
-        self.group = group
-        self.summary = summary
-        self.handler = handler
+        let definition = CommandDefinition(
+            name, arity, group, summary, keys: keys, traits: traits, categories: categories,
+            access: access, reach: reach, subcommands: subcommands)
+        self.init(definition, exec: exec, handler)
     }
 
     // MARK: - Lookup
@@ -89,34 +81,22 @@ struct RESPCommandSpec: Sendable {
 
     // MARK: - Metadata
 
-    /// The rights that the command needs. They are stored apart, because dispatch copies a spec.
-    var access: CommandAccess { Self.accessTable[number] }
-
-    private static let accessTable = table.map {
-        CommandAccess($0.name, group: $0.group, isWrite: $0.isWrite, keys: $0.keys)
-    }
+    var name: String { definition.name }
+    var arity: Int { definition.arity }
+    var isWrite: Bool { definition.isWrite }
+    var keys: KeySpec { definition.keys }
+    var traits: CommandTraits { definition.traits }
+    var access: CommandAccess { definition.access }
 
     /// The command's ACL categories, without the leading `@`.
     var categories: [String] { access.rule.categories.names }
 
-    /// Whether the front end audits a command. The node audits changes of users, in more detail.
-    static func needsAudit(_ rule: CommandRule) -> Bool {
-        guard rule.name != "acl|setuser", rule.name != "acl|deluser" else { return false }
-        return rule.categories.contains(.admin) || rule.name.hasPrefix("flush")
-    }
-
-    func accepts(arguments count: Int) -> Bool { arity >= 0 ? count == arity : count >= -arity }
-
-    /// The positions of the arguments that get the prefix of the selected database. A script gets
-    /// the database number instead, because it builds key names itself.
-    func prefixedPositions(in arguments: [[UInt8]]) -> [Int] {
-        group == "scripting" ? [] : keys.allWithPatterns(in: arguments)
-    }
+    func accepts(arguments count: Int) -> Bool { definition.accepts(arguments: count) }
 
     /// The flags that COMMAND INFO reports. Cluster clients call COMMAND GETKEYS for commands with
     /// `movablekeys`.
     var flags: [String] {
-        var flags = group == "pubsub" ? ["pubsub"] : [isWrite ? "write" : "readonly"]
+        var flags = definition.group == "pubsub" ? ["pubsub"] : [isWrite ? "write" : "readonly"]
         if keys.movable != .none { flags.append("movablekeys") }
         return flags
     }

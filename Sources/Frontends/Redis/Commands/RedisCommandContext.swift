@@ -40,7 +40,7 @@ struct RedisCommandContext {
     func scope(of command: RESPArguments) -> KeyScope? {
         guard !connection.caller.isUnrestricted else { return nil }
         let access = RESPCommandSpec.named(command[0])?.access
-        guard let rule = access?.rule(count: command.count, { Array(command[$0]) }) else {
+        guard let rule = access?.form(count: command.count, { Array(command[$0]) })?.rule else {
             preconditionFailure("a command without a rule reached its handler")
         }
         return connection.caller.scope(for: rule)

@@ -7,41 +7,34 @@ import GrepvineTransport
 
 /// EVAL and its variants, SCRIPT and FUNCTION (design decision 0034).
 enum ScriptingCommands {
-    static let specs: [RESPCommandSpec] = [
+    static let specs = evaluationSpecs + managementSpecs
+
+    private static let evaluationSpecs = CommandDefinition.scripts.map { command in
+        RESPCommandSpec(command) { evaluate($0, command, $1, node: &$2, output: &$3) }
+    }
+
+    private static let managementSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "eval", -3, "scripting", "Runs a Lua script atomically.", write: true,
-            keys: KeySpec(movable: .afterNumKeys(2))
-        ) { evaluate($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec(
-            "evalsha", -3, "scripting", "Runs a script cached on this node, given its SHA1 digest.",
-            write: true, keys: KeySpec(movable: .afterNumKeys(2))
-        ) { evaluate($0, byHash: true, $1, node: &$2, output: &$3) },
-        RESPCommandSpec(
-            "eval_ro", -3, "scripting", "Runs a read-only Lua script.",
-            keys: KeySpec(movable: .afterNumKeys(2))
-        ) { evaluate($0, readOnly: true, $1, node: &$2, output: &$3) },
-        RESPCommandSpec(
-            "evalsha_ro", -3, "scripting",
-            "Runs a read-only script cached on this node, given its SHA1 digest.",
-            keys: KeySpec(movable: .afterNumKeys(2))
-        ) { evaluate($0, byHash: true, readOnly: true, $1, node: &$2, output: &$3) },
-        RESPCommandSpec(
-            "script", -2, "scripting", "Manages this node's script cache: LOAD, EXISTS, FLUSH."
+            "script", -2, "scripting", "Manages this node's script cache: LOAD, EXISTS, FLUSH.",
+            subcommands: [Subcommands("exists flush kill load", .scripting)], exec: .scriptLoad
         ) {
             script($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
             "function", -2, "scripting",
-            "Accepts LIST and FLUSH only. Functions are not supported; use EVAL."
+            "Accepts LIST and FLUSH only. Functions are not supported; use EVAL.",
+            subcommands: [
+                Subcommands("flush", [.write, .scripting]), Subcommands("list", .scripting),
+            ]
         ) { function($0, $1, output: &$3) },
     ]
 
-    private static let evalName = Array("eval".utf8)
+    private static let evalName = Array(AtomicCommand.scriptName.utf8)
 
-    /// Implements `EVAL script numkeys [key …] [argument …]`. With `byHash`, the first argument is
+    /// Implements `EVAL script numkeys [key …] [argument …]`. For EVALSHA, the first argument is
     /// the script's SHA1 digest.
     private static func evaluate(
-        _ client: RedisCommandContext, byHash: Bool = false, readOnly: Bool = false,
+        _ client: RedisCommandContext, _ command: CommandDefinition,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         guard node.context.scriptEngine != nil else {
@@ -49,14 +42,14 @@ enum ScriptingCommands {
         }
         guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0,
             keys <= arguments.count - 3,
-            let text = byHash
+            let text = command.route == .script(byHash: true)
                 ? node.scripts[String(argument: arguments[1])]
                 : node.scripts.source(arguments[1])
         else {
             let message = error(forCall: arguments.map { Array($0) })
             return client.reply(&output) { $0.appendError(message) }
         }
-        let isReadOnly = readOnly || forbidsWrites(text)
+        let isReadOnly = !command.isWrite || forbidsWrites(text)
         let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
         let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
         let requestKind: PendingCommand.RequestKind

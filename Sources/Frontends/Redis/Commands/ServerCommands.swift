@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
@@ -9,33 +10,47 @@ enum ServerCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "command", -1, "server",
-            "Returns details about the supported commands. See COMMAND HELP."
+            "Returns details about the supported commands. See COMMAND HELP.",
+            categories: .connection,
+            subcommands: [Subcommands("count docs getkeys help info list", .connection)]
         ) {
             CommandSubcommands.run($0, $1, output: &$3)
         },
-        RESPCommandSpec("info", -1, "server", "Returns information and statistics about this node.")
-        {
+        RESPCommandSpec(
+            "info", -1, "server", "Returns information and statistics about this node.",
+            traits: .dangerous, categories: []
+        ) {
             info($0, $1, $2, output: &$3)
         },
         RESPCommandSpec(
             "config", -2, "server",
             "Reads configuration parameters and sets the few that can change at run time.",
-            traits: .skipMonitor
+            traits: .skipMonitor,
+            subcommands: [
+                Subcommands("get resetstat set", [.admin, .dangerous]), Subcommands("help", []),
+            ]
         ) { ConfigSubcommands.run($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "slowlog", -2, "server", "Reads or resets this node's log of slow commands."
+            "slowlog", -2, "server", "Reads or resets this node's log of slow commands.",
+            subcommands: [
+                Subcommands("get len reset", [.admin, .dangerous]), Subcommands("help", []),
+            ]
         ) {
             slowlog($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
             "latency", -2, "server",
-            "Reports how long commands waited for replicas. See LATENCY HELP."
+            "Reports how long commands waited for replicas. See LATENCY HELP.",
+            subcommands: [
+                Subcommands("histogram history latest reset", [.admin, .dangerous]),
+                Subcommands("help", []),
+            ]
         ) {
             latency($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
             "monitor", 1, "server",
-            "Streams every command that this node receives from Redis clients."
+            "Streams every command that this node receives from Redis clients.", traits: .dangerous
         ) { client, _, node, output in
             client.commandStats.addMonitor(client.id, permissions: client.caller.permissions)
             client.reply(&output) { $0.appendOK() }
@@ -43,23 +58,30 @@ enum ServerCommands {
         RESPCommandSpec(
             "acl", -2, "server",
             "Manages the users of the cluster and their permissions. See ACL HELP.",
-            traits: .skipMonitor
+            traits: .skipMonitor,
+            subcommands: [
+                Subcommands("getuser list log users", [.admin, .dangerous]),
+                Subcommands("deluser setuser", [.admin, .dangerous], traits: .auditedByNode),
+                Subcommands("cat help whoami", []),
+            ]
         ) { ACLSubcommands.run($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "module", -2, "server", "Returns an empty list for LIST. Modules are not supported."
+            "module", -2, "server", "Returns an empty list for LIST. Modules are not supported.",
+            subcommands: [Subcommands("list", [.admin, .dangerous])]
         ) {
             module($0, $1, output: &$3)
         },
         RESPCommandSpec(
             "wait", 3, "generic",
             "Returns the number of additional replicas that the write consistency"
-                + " level guarantees."
+                + " level guarantees.", categories: [.connection, .blocking]
         ) { client, _, node, output in wait(client, node, output: &output) },
-        RESPCommandSpec("time", 1, "server", "Returns the current time of this node.") {
+        RESPCommandSpec(.time) {
             client, _, node, output in time(client, node, output: &output)
         },
         RESPCommandSpec(
-            "role", 1, "server", "Returns the replication role, which is master on every node."
+            "role", 1, "server", "Returns the replication role, which is master on every node.",
+            traits: [.fast, .dangerous]
         ) {
             client, _, _, output in
             client.reply(&output) {

@@ -7,30 +7,13 @@ import GrepvineTransport
 /// String commands. `RedisConnection` serves the common forms of GET and SET on its fast path.
 enum StringCommands {
     static let specs: [RESPCommandSpec] = [
-        RESPCommandSpec(
-            "mget", -2, "string", "Returns the string values of the given keys.",
-            keys: KeySpec((1, -1, 1))
-        ) {
+        RESPCommandSpec(.mget) {
             DataCommands.read($0, .values, $1, node: &$2, output: $3)
         },
-        RESPCommandSpec(
-            "mset", -3, "string", "Sets the string values of several keys atomically.", write: true,
-            keys: KeySpec((1, -1, 2))
-        ) { setPairs($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(.mset) { setPairs($0, $1, node: &$2, output: &$3) },
     ]
 
-    /// Handlers, by command name, that replace the default handler of a command in
-    /// `AtomicCommand.commands`. They use an ordinary read or write where possible, to avoid a
-    /// Paxos round.
-    static let directHandlers: [String: RESPCommandSpec.Handler] = [
-        "get": { DataCommands.read($0, .get, $1, node: &$2, output: $3) },
-        "strlen": { DataCommands.read($0, .length, $1, node: &$2, output: $3) },
-        "set": { set($0, $1, node: &$2, output: &$3) },
-        "setex": { set($0, expiring: .seconds, $1, node: &$2, output: &$3) },
-        "psetex": { set($0, expiring: .milliseconds, $1, node: &$2, output: &$3) },
-    ]
-
-    private static func set(
+    static func set(
         _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: inout IOBuffer
     ) {
@@ -48,7 +31,7 @@ enum StringCommands {
     }
 
     /// Implements SETEX and PSETEX.
-    private static func set(
+    static func set(
         _ client: RedisCommandContext, expiring format: ExpiryFormat, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
     ) {

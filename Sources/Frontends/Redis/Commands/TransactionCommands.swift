@@ -10,25 +10,24 @@ enum TransactionCommands {
         RESPCommandSpec(
             "multi", 1, "transactions",
             "Starts a transaction: the following commands are queued until EXEC.",
-            traits: .notQueued
+            traits: [.fast, .keepsCaching, .notQueued]
         ) { client, _, _, output in multi(client, output: &output) },
         RESPCommandSpec(
-            "exec", 1, "transactions",
-            "Runs the queued commands as one atomic transaction.",
-            traits: .notQueued
+            "exec", 1, "transactions", "Runs the queued commands as one atomic transaction.",
+            traits: [.runsQueue, .notQueued]
         ) { exec($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "discard", 1, "transactions", "Discards the queued commands and ends the transaction.",
-            traits: .notQueued
+            traits: [.fast, .notQueued]
         ) {
             client, _, _, output in discard(client, output: &output)
         },
         RESPCommandSpec(
             "watch", -2, "transactions",
             "Watches keys, so that the next EXEC is aborted if any of them changes.",
-            keys: KeySpec((1, -1, 1)), traits: .notQueued
+            keys: KeySpec((1, -1, 1)), traits: [.fast, .uncached, .notQueued], access: ([], [])
         ) { watch($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("unwatch", 1, "transactions", "Stops watching all keys.") {
+        RESPCommandSpec("unwatch", 1, "transactions", "Stops watching all keys.", traits: .fast) {
             client, _, _, output in
             client.state.watched = nil
             client.reply(&output) { $0.appendOK() }
@@ -49,10 +48,11 @@ enum TransactionCommands {
         if let error = ClusterCommands.redirection(spec, arguments, isQueued: true, node) {
             return rejectAndAbort(client, error, &output)
         }
-        guard spec.name != "client" || String(argument: arguments[1]).uppercasedKeyword != "REPLY"
-        else {
-            return rejectAndAbort(
-                client, "ERR CLIENT REPLY is not allowed in transactions", &output)
+        if let form = spec.access.form(count: arguments.count, { Array(arguments[$0]) }),
+            form.traits.contains(.noMulti)
+        {
+            let name = form.rule.name.uppercasedKeyword.split(separator: "|").joined(separator: " ")
+            return rejectAndAbort(client, "ERR \(name) is not allowed in transactions", &output)
         }
         guard !spec.traits.contains(.noAuthentication) || node.allowsAnonymousClients else {
             return rejectAndAbort(
@@ -187,19 +187,17 @@ enum TransactionCommands {
         guard multiState.commands.count <= maxSingleKeyCommands else { return nil }
         var key: [UInt8]?
         var atomicCommands: [AtomicCommand] = []
+        var reads = 0
         for command in multiState.commands {
-            let name = String(decoding: command[0], as: UTF8.self).lowercasedKeyword
-            guard AtomicCommand.isKnown(name), command.count > 1, command[1] == key ?? command[1],
-                name != "del" && name != "unlink" && name != "exists" || command.count == 2
+            guard let definition = CommandDefinition.named(command[0]),
+                definition.isAtomic(arguments: command.count), command[1] == key ?? command[1]
             else { return nil }
             key = command[1]
-            atomicCommands.append(AtomicCommand([Array(name.utf8)] + command[2...]))
+            atomicCommands.append(AtomicCommand([definition.nameBytes] + command[2...]))
+            if !definition.isWrite || definition.traits.contains(.readsBack) {
+                reads += definition.elements == .values ? command.count - 2 : 1
+            }
         }
-        let readers = atomicCommands.filter {
-            !$0.mayWrite || ["getex", "hgetex", "getset"].contains($0.name)
-        }
-        var reads = 0
-        for reader in readers { reads += reader.name == "hmget" ? reader.arguments.count - 1 : 1 }
         return reads <= maxSingleKeyReads ? key.map { (Key($0), atomicCommands) } : nil
     }
 

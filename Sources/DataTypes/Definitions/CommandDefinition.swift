@@ -1,0 +1,252 @@
+package import GrepvineDistCore
+
+/// The declaration of a Redis command. Dispatch, access control, COMMAND, the fast paths and the
+/// memory estimates read its properties, and never test a command's name.
+///
+/// This is a class so that a lookup copies only a reference.
+package final class CommandDefinition: Sendable {
+    /// Whether a command takes one key or a list of keys.
+    enum Keys {
+        case one
+        /// The command is applied to each key separately, and counts those that exist.
+        case multiple
+    }
+
+    /// The position of a blocking command's timeout argument. A timeout of 0 blocks indefinitely.
+    package enum BlockingTimeout: Hashable, Sendable {
+        case never
+        /// The timeout is the first argument, in seconds. `lastArgument` also uses seconds.
+        case firstArgument
+        case lastArgument
+        /// The timeout follows BLOCK, in milliseconds. The option lies between position `from` and
+        /// STREAMS.
+        case blockOption(from: Int)
+    }
+
+    /// A way to run a command other than through its handler.
+    package enum Route: Hashable, Sendable {
+        /// An ordinary read, whose reply is this property of the record.
+        case value, length, existence, type
+        case ttl(milliseconds: Bool)
+        case expiryTime(milliseconds: Bool)
+        /// An ordinary write, unless an option needs the old value.
+        case set
+        case setWithTTL(milliseconds: Bool)
+        case delete
+        /// A Lua script, given as text or by its SHA1 digest.
+        case script(byHash: Bool)
+        /// A change of the database for the following commands.
+        case select
+    }
+
+    /// The name in lower case.
+    package let name: String
+    package let nameBytes: [UInt8]
+    /// The number of arguments, including the command name and key. As in Redis, −n means at least
+    /// n.
+    package let arity: Int
+    /// The Redis command group, such as `hash` or `generic`.
+    package let group: String
+    package let summary: String
+    package let keys: KeySpec
+    /// Whether the command can modify a key.
+    package let isWrite: Bool
+    package let blocking: BlockingTimeout
+    package let traits: CommandTraits
+    package let access: CommandAccess
+    package let route: Route?
+    /// The type of collection that the group of a single-key command stands for.
+    package let collection: ContentType?
+    /// The elements that a single-key command needs, by default all of a `collection`.
+    package let elements: ElementAccess?
+    let work: AtomicCommand.Work?
+    /// The implementation on the value of one key.
+    let handler: AtomicCommand.Handler?
+    /// The implementation on the keys of a transaction, which prefers it to `handler`.
+    let transactionHandler: TransactionContext.Handler?
+
+    private init(
+        _ name: String, _ arity: Int, _ group: String, _ summary: String, keys: KeySpec,
+        write: Bool, blocking: BlockingTimeout = .never, traits: CommandTraits,
+        categories: CommandCategories? = nil, access: CommandAccess.KeyRights?,
+        reach: CommandAccess.Reach?, subcommands: [Subcommands] = [], route: Route? = nil,
+        elements: ElementAccess? = nil, work: AtomicCommand.Work? = nil,
+        handler: AtomicCommand.Handler?, transactionHandler: TransactionContext.Handler?
+    ) {
+        (self.name, self.arity, self.group, self.summary) = (name, arity, group, summary)
+        (self.keys, isWrite, self.blocking, self.traits) = (keys, write, blocking, traits)
+        (nameBytes, self.route, self.work) = (Array(name.utf8), route, work)
+        (self.handler, self.transactionHandler) = (handler, transactionHandler)
+        collection = handler == nil ? nil : Self.collections[group]
+        self.elements = elements ?? (collection == nil ? nil : .all)
+        var categories =
+            categories ?? (subcommands.isEmpty ? .implied(by: group, isWrite: write) : [])
+        if blocking != .never { categories.insert(.blocking) }
+        self.access = CommandAccess(
+            CommandAccess.Form(name, categories, traits, reach), subcommands, keys: keys,
+            rights: access ?? (write ? (.readWrite, .readWrite) : (.read, .read)))
+    }
+
+    /// Declares a command that the front end implements.
+    ///
+    /// - Parameters:
+    ///   - categories: The ACL categories, if they do not follow from the group.
+    ///   - access: The rights for the keys. By default, a write needs both rights.
+    package convenience init(
+        _ name: String, _ arity: Int, _ group: String, _ summary: String, keys: KeySpec = KeySpec(),
+        write: Bool = false, traits: CommandTraits = [], categories: CommandCategories? = nil,
+        access: CommandAccess.KeyRights? = nil, reach: CommandAccess.Reach? = nil,
+        subcommands: [Subcommands] = [], route: Route? = nil
+    ) {
+        self.init(
+            name, arity, group, summary, keys: keys, write: write, traits: traits,
+            categories: categories, access: access, reach: reach, subcommands: subcommands,
+            route: route, handler: nil, transactionHandler: nil)
+    }
+
+    /// Declares a command that reads the value of one key.
+    static func reads(
+        _ name: String, _ arity: Int, _ group: String, _ summary: String, keys: Keys = .one,
+        traits: CommandTraits = [], access: KeyAccess = .read, route: Route? = nil,
+        elements: ElementAccess? = nil, work: AtomicCommand.Work? = nil,
+        _ handler: @escaping AtomicCommand.Handler
+    ) -> CommandDefinition {
+        CommandDefinition(
+            name, arity, group, summary, keys: KeySpec((1, keys == .one ? 1 : -1, 1)), write: false,
+            traits: traits, access: (access, access), reach: nil, route: route, elements: elements,
+            work: work, handler: handler,
+            transactionHandler: keys == .one ? nil : countKeys(deleting: false))
+    }
+
+    /// Declares a command that can modify the value of one key.
+    static func writes(
+        _ name: String, _ arity: Int, _ group: String, _ summary: String, keys: Keys = .one,
+        traits: CommandTraits = [], access: KeyAccess = .readWrite,
+        reach: CommandAccess.Reach? = nil, route: Route? = nil, elements: ElementAccess? = nil,
+        work: AtomicCommand.Work? = nil, _ handler: @escaping AtomicCommand.Handler
+    ) -> CommandDefinition {
+        CommandDefinition(
+            name, arity, group, summary, keys: KeySpec((1, keys == .one ? 1 : -1, 1)), write: true,
+            traits: traits, access: (access, access), reach: reach, route: route,
+            elements: elements, work: work, handler: handler,
+            transactionHandler: keys == .one
+                ? nil : countKeys(deleting: traits.contains(.deletesKey)))
+    }
+
+    /// Declares a command that runs as a transaction, usually on several keys.
+    static func multiKey(
+        _ name: String, _ arity: Int, _ keys: (Int, Int, Int), _ group: String, _ summary: String,
+        movable: MovableKeys = .none, write: Bool = true, blocking: BlockingTimeout = .never,
+        traits: CommandTraits = [], categories: CommandCategories? = nil,
+        access: CommandAccess.KeyRights? = nil, reach: CommandAccess.Reach? = nil,
+        subcommands: [Subcommands] = [], _ handler: @escaping TransactionContext.Handler
+    ) -> CommandDefinition {
+        CommandDefinition(
+            name, arity, group, summary, keys: KeySpec(keys, movable: movable), write: write,
+            blocking: blocking, traits: traits, categories: categories, access: access,
+            reach: reach, subcommands: subcommands, handler: nil, transactionHandler: handler)
+    }
+
+    /// Declares an atomic command that neither Redis clients nor scripts can run.
+    static func hidden(
+        _ name: String, write: Bool = true, traits: CommandTraits = [],
+        _ handler: @escaping AtomicCommand.Handler
+    ) -> CommandDefinition {
+        CommandDefinition(
+            name, -2, "grepvine", "", keys: KeySpec((1, 1, 1)), write: write,
+            traits: traits.union(.hidden), access: nil, reach: nil, handler: handler,
+            transactionHandler: nil)
+    }
+
+    private static let collections: [String: ContentType] = [
+        "hash": .hash, "list": .list, "set": .set, "sortedset": .sortedSet, "stream": .stream,
+    ]
+
+    package func accepts(arguments count: Int) -> Bool {
+        arity >= 0 ? count == arity : count >= -arity
+    }
+
+    /// Whether `TransactionContext.perform` accepts the command.
+    package var runsInTransaction: Bool {
+        (handler != nil || transactionHandler != nil) && !traits.contains(.hidden)
+    }
+
+    package var isScript: Bool { if case .script? = route { true } else { false } }
+
+    /// Returns whether a call with `count` arguments can run as one `AtomicCommand`.
+    package func isAtomic(arguments count: Int) -> Bool {
+        handler != nil && (transactionHandler == nil ? count > 1 : count == 2)
+    }
+
+    /// The positions of the arguments that get the prefix of the selected database. A script gets
+    /// the database number instead, because it builds key names itself.
+    package func prefixedPositions(in arguments: [[UInt8]]) -> [Int] {
+        guard !isScript else { return [] }
+        let positions = keys.all(in: arguments.count) { arguments[$0] }
+        guard case .keyPatterns? = access.command.reach else { return positions }
+        return positions + KeySpec.patternPositions(in: arguments)
+    }
+
+    // MARK: - Lookup
+
+    /// A hash table of this module's commands. A request needs several lookups, for which the
+    /// SipHash of `Dictionary` is too slow.
+    private static let buckets: [[CommandDefinition]] = {
+        var buckets = [[CommandDefinition]](repeating: [], count: bucketCount)
+        let groups = [
+            AtomicCommand.commands, AtomicCommand.hiddenCommands, TransactionContext.commands,
+            shared, scripts,
+        ]
+        for command in groups.joined() { buckets[bucket(command.nameBytes)].append(command) }
+        return buckets
+    }()
+    private static let bucketCount = 1024
+
+    private static func bucket(_ name: [UInt8]) -> Int {
+        guard name.count <= 24 else { return 0 }
+        return name.reduce(0) { $0 &* 31 &+ Int($1 | 0x20) } & (bucketCount - 1)
+    }
+
+    /// Looks up a command of this module by its case-insensitive name.
+    package static func named(_ name: [UInt8]) -> CommandDefinition? {
+        buckets[bucket(name)].first { command in
+            name.elementsEqual(command.nameBytes) {
+                ((65...90).contains($0) ? $0 | 0x20 : $0) == $1
+            }
+        }
+    }
+
+    fileprivate static func of(_ command: AtomicCommand) -> CommandDefinition? {
+        guard let name = command.arguments.first else { return nil }
+        return buckets[bucket(name)].first { $0.name == command.name }
+    }
+
+    /// Returns the ACL rule of a command that must exist.
+    package static func rule(of name: String) -> CommandRule {
+        guard let command = named(Array(name.utf8)) else {
+            preconditionFailure("\(name) is not a command")
+        }
+        return command.access.rule
+    }
+
+    private static let eventCommands = AtomicCommand.commands.filter {
+        $0.traits.contains(.keyspaceEvent)
+    }
+
+    /// Returns the name of the keyspace event for a write of a value of this type.
+    package static func event(forWriteOf type: ContentType) -> String? {
+        eventCommands.first { $0.collection == (type.isCollection ? type.unchunked : nil) }?.name
+    }
+}
+
+extension AtomicCommand {
+    /// The declaration of the command; nil if its name is unknown.
+    package var definition: CommandDefinition? { .of(self) }
+
+    /// Returns the elements that the command needs of a collection of this unchunked type. Returns
+    /// nil if it needs none, or is for another type.
+    func elementAccess(in type: ContentType) -> ElementAccess? {
+        guard let definition, definition.collection ?? type == type else { return nil }
+        return definition.elements
+    }
+}
