@@ -69,18 +69,18 @@ extension RedisConnection {
     @inline(__always)
     func mayTakeFastPath(_ parsed: ParsedCommand) -> Bool {
         guard parsed.command.count > 1 else { return false }
-        let key = decoder[parsed.command, 1]
-        return parsed.name == Self.get
+        let key = batch[parsed.command, 1]
+        return parsed.kind == .get
             ? caller.fastPath.allowsGet(key.bytes)
-            : parsed.name == Self.set && caller.fastPath.allowsSet(key.bytes)
+            : parsed.kind == .set && caller.fastPath.allowsSet(key.bytes)
     }
 
     /// Returns whether the caller may run every parsed command. Otherwise the node must not load
     /// values from disk for them.
     func mayRunBatch() -> Bool {
         caller.isUnrestricted
-            || batch.allSatisfy { parsed in
-                let arguments = decoder.arguments(of: parsed.command)
+            || batch.commands.allSatisfy { parsed in
+                let arguments = batch.arguments(of: parsed.command)
                 guard let spec = RESPCommandSpec.named(arguments[0]),
                     spec.accepts(arguments: arguments.count),
                     let operation = spec.access.operation(

@@ -8,10 +8,7 @@ import GrepvineTransport
 /// bypasses the command table and does not allocate. Other options and invalid arguments fall back
 /// to the general path.
 extension RedisConnection {
-    /// Command and option names in the encoding of `packed(_:)`.
-    static let get: UInt64 = 0x67_65_74
-    static let set: UInt64 = 0x73_65_74
-    static let setex: UInt64 = 0x73_65_74_65_78
+    /// Option names in the encoding of `ParsedCommand.packed(_:)`.
     private static let ex: UInt64 = 0x65_78
     private static let px: UInt64 = 0x70_78
 
@@ -31,7 +28,7 @@ extension RedisConnection {
     @inline(__always)
     func executeFastPath(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool
     {
-        if parsed.name == Self.get, parsed.command.count == 2 {
+        if parsed.kind == .get, parsed.command.count == 2 {
             if queue.isEmpty, get(parsed, node: &node, output: &output) { return true }
             return begin(get: parsed, node: &node)
         }
@@ -43,17 +40,17 @@ extension RedisConnection {
     @inline(__always)
     private func parseFastSet(_ parsed: ParsedCommand) -> FastSet? {
         let command = parsed.command
-        switch (parsed.name, command.count) {
-        case (Self.set, 3): return FastSet(number: Self.setNumber, value: decoder[command, 2])
-        case (Self.set, 5):
-            let option = Self.packed(decoder[command, 3])
+        switch (parsed.kind, command.count) {
+        case (.set, 3): return FastSet(number: Self.setNumber, value: batch[command, 2])
+        case (.set, 5):
+            let option = ParsedCommand.packed(batch[command, 3])
             guard option == Self.ex || option == Self.px,
-                let end = expiry(decoder[command, 4], option == Self.ex ? .seconds : .milliseconds)
+                let end = expiry(batch[command, 4], option == Self.ex ? .seconds : .milliseconds)
             else { return nil }
-            return FastSet(number: Self.setNumber, value: decoder[command, 2], expiry: end)
-        case (Self.setex, 4):
-            guard let end = expiry(decoder[command, 2], .seconds) else { return nil }
-            return FastSet(number: Self.setexNumber, value: decoder[command, 3], expiry: end)
+            return FastSet(number: Self.setNumber, value: batch[command, 2], expiry: end)
+        case (.setex, 4):
+            guard let end = expiry(batch[command, 2], .seconds) else { return nil }
+            return FastSet(number: Self.setexNumber, value: batch[command, 3], expiry: end)
         default: return nil
         }
     }
@@ -65,7 +62,7 @@ extension RedisConnection {
 
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
     private func get(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool {
-        let key = decoder[parsed.command, 1]
+        let key = batch[parsed.command, 1]
         guard !node.context.redirects(parsed.partition, node.replica) else { return false }
         switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
         case .needsCoordinator: return false
@@ -85,7 +82,7 @@ extension RedisConnection {
     /// Starts a GET that needs other replicas. Returns false if it must take the general path.
     private func begin(get parsed: ParsedCommand, node: inout Node) -> Bool {
         guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
-            let size = beginRead(decoder[parsed.command, 1], parsed.hash, node: &node)
+            let size = beginRead(batch[parsed.command, 1], parsed.hash, node: &node)
         else { return false }
         enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
         return true
@@ -97,7 +94,7 @@ extension RedisConnection {
         _ write: FastSet, _ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer
     ) -> Bool {
         switch node.writeLocally(
-            decoder[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
+            batch[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
             expiry: write.expiry, level: state.writeLevel)
         {
         case .needsCoordinator: return false
@@ -113,7 +110,7 @@ extension RedisConnection {
     private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: inout Node) -> Bool {
         guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
             node.begin(
-                setting: decoder[parsed.command, 1], parsed.hash, to: write.value,
+                setting: batch[parsed.command, 1], parsed.hash, to: write.value,
                 expiry: write.expiry, level: state.writeLevel,
                 RequestID(session: id, number: queue.nextNumber))
         else { return false }
@@ -125,7 +122,7 @@ extension RedisConnection {
         _ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int, node: inout Node
     ) {
         recordCall(number)
-        let timed = CommandLatencyTimer(number, decoder.arguments(of: command), at: readTime)
+        let timed = CommandLatencyTimer(number, batch.arguments(of: command), at: readTime)
         queue.append(format, state.version, size: size, of: timed)
     }
 }

@@ -13,10 +13,6 @@ extension RedisConnection {
         let hello: HelloOptions?
     }
 
-    /// The limits on a command before the client has logged in, as in Valkey.
-    static let limitsBeforeLogin = RESPLimits(
-        maxArguments: 10, maxBulkLength: 16 << 10, maxCommandLength: 161 << 10,
-        maxInlineLength: 16 << 10)
     /// A client that has not logged in is disconnected once this many bytes of replies are unsent.
     static let maxOutputBeforeLogin = 64 << 10
 

@@ -8,7 +8,7 @@ extension RedisConnection {
         let transaction = (state.multiState?.footprint ?? 0) + (state.watched?.bytes ?? 0)
         return SessionMemory(
             requests: transaction + state.subscribedBytes + queue.resultBytes
-                + 8 * decoder.tableCapacity,
+                + batch.footprint,
             replies: queue.encodedBytes + deferredPushes.count, shared: queue.sharedBytes)
     }
 
@@ -26,7 +26,7 @@ extension RedisConnection {
     /// Releases the memory that was allocated for commands with many arguments. Call this when the
     /// connection is idle.
     package func shrink() {
-        decoder.shrink()
+        batch.shrink()
         queue.shrink()
     }
 }

@@ -16,7 +16,7 @@ extension RedisConnection {
         hashed: inout Range<Int>, node: inout Node
     ) -> Bool {
         if !hashed.contains(index) {
-            hashed = index..<min(command.requestCount, index + Self.batchSize)
+            hashed = index..<min(command.requestCount, index + CommandBatch.capacity)
             hashKeys(hashed, of: arguments, node)
         }
         let hash = readKeys[index - hashed.lowerBound].hash

@@ -12,7 +12,7 @@ extension RedisConnection {
     func beginSpan(of parsed: ParsedCommand, node: inout Node) -> Bool {
         guard !needsDatabasePrefix(parsed), node.context.selectSample() else { return false }
         // A command that is queued for EXEC belongs to the span of EXEC.
-        guard caller.isAuthenticated, let spec = RESPCommandSpec.named(decoder[parsed.command, 0]),
+        guard caller.isAuthenticated, let spec = RESPCommandSpec.named(batch[parsed.command, 0]),
             state.multiState == nil || spec.traits.contains(.notQueued)
         else { return false }
         let name = spec.name.uppercased()
@@ -30,10 +30,10 @@ extension RedisConnection {
     /// Returns whether the command will be rewritten for its database, and then parsed again.
     private func needsDatabasePrefix(_ parsed: ParsedCommand) -> Bool {
         guard state.multiState?.database ?? state.database > 0, !prefixedCommand.isNext,
-            let spec = RESPCommandSpec.named(decoder[parsed.command, 0]),
+            let spec = RESPCommandSpec.named(batch[parsed.command, 0]),
             spec.accepts(arguments: parsed.command.count)
         else { return false }
-        let arguments = decoder.arguments(of: parsed.command).map { Array($0) }
+        let arguments = batch.arguments(of: parsed.command).map { Array($0) }
         return !spec.definition.prefixedPositions(in: arguments).isEmpty
     }
 

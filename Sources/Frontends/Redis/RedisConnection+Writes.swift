@@ -47,7 +47,7 @@ extension RedisConnection {
     /// The write commands by their packed names.
     private static let writeCommands = Dictionary(
         uniqueKeysWithValues: AtomicCommand.commands.compactMap(WriteCommand.init).map {
-            ($0.name.withUnsafeBytes(packed), $0)
+            ($0.name.withUnsafeBytes(ParsedCommand.packed), $0)
         })
 
     /// Submits a write of one key. Returns false, without side effects, if the command needs the
@@ -58,7 +58,7 @@ extension RedisConnection {
             write.arity >= 0 ? count == write.arity : count >= -write.arity, queue.hasCapacity,
             node.canAcceptRequests, !node.context.redirects(parsed.partition, node.replica)
         else { return false }
-        let arguments = decoder.arguments(of: parsed.command)
+        let arguments = batch.arguments(of: parsed.command)
         let id = RequestID(session: self.id, number: queue.nextNumber)
         switch write.kind {
         case .atomic: break
@@ -87,7 +87,7 @@ extension RedisConnection {
             write.kind == .elementRead ? .readCommand(command, of: key) : command.writeFormat
         enqueue(parsed.command, write.number, format, size: max(command.size, stored), node: &node)
         // `isBatching` is not updated for SET.
-        let isFollowed = node.isBatching && parsed.name != Self.set
+        let isFollowed = node.isBatching && parsed.kind != .set
         node.submit(.atomic(key, command), id, isFollowed: isFollowed)
         return true
     }

@@ -3,7 +3,7 @@ package import GrepvineDistCore
 package import GrepvineEngine
 package import GrepvineReplication
 package import GrepvineServices
-import GrepvineStorage
+package import GrepvineStorage
 package import GrepvineTransport
 
 /// The server side of one Redis client connection. It does no I/O: it parses an input buffer, calls
@@ -83,15 +83,9 @@ package final class RedisConnection {
     @exclusivity(unchecked) var lastActivityTime: MonotonicAndWallTime
     @exclusivity(unchecked) package internal(set) var isClosing = false
 
-    @exclusivity(unchecked) var decoder: RESPCommandDecoder
-    @exclusivity(unchecked) var batch: [ParsedCommand] = []
-    /// Hashes of the keys in the current batch of parsed commands.
-    @exclusivity(unchecked) var hashes: [RecordStore.Prefetch] = []
+    @exclusivity(unchecked) var batch = CommandBatch()
     /// Hashes of the next keys of the read command that is being submitted.
     @exclusivity(unchecked) var readKeys: [RecordStore.Prefetch] = []
-    /// The batch of commands that `prepare` parsed ahead of time, for the next `receive` to
-    /// execute.
-    @exclusivity(unchecked) var prepared: ParsedBatch?
     @exclusivity(unchecked) var ownWrites = OwnWrites()
     /// Whether the client has cached a key of another database under its prefixed name.
     var usesStoredNames = false
@@ -101,19 +95,6 @@ package final class RedisConnection {
     @exclusivity(unchecked) var tracedCommands: [OpenSpan] = []
     /// Buffer for encoding a reply that must be queued behind earlier ones.
     var scratch = IOBuffer()
-
-    /// A parsed command with the partition and hash of its first argument, which is usually the
-    /// key.
-    struct ParsedCommand {
-        let command: RESPCommand
-        /// Offset in the input at which the command ends.
-        let end: Int
-        let name: UInt64
-        var partition: Partition
-        var hash: KeyHash
-    }
-
-    static let batchSize = 32
 
     package init(
         id: UInt64, address: String, limits: NodeLimits, commandStats: CommandMonitoring,
@@ -127,9 +108,6 @@ package final class RedisConnection {
         started = now.instant
         (allowsFastPath, needsGeneralPath) = (limits.allowsFastPath, !limits.allowsFastPath)
         (lastInputTime, lastActivityTime) = (now, now)
-        decoder = RESPCommandDecoder()
-        batch.reserveCapacity(Self.batchSize)
-        hashes.reserveCapacity(Self.batchSize)
     }
 
     package var wantsInput: Bool {
@@ -157,6 +135,27 @@ package final class RedisConnection {
     /// waiting for the reply, while the search still occupies other nodes.
     package var waitsForGrep: Bool { queue.waitsForGrep }
 
+    /// Maximum input size in bytes that `prepare` parses ahead of time. Longer input is a pipeline
+    /// or a large value.
+    private static let maxPreparedInput = 512
+
+    /// Parses a short input ahead of time and adds its key to `prefetches`, so that the caller can
+    /// prefetch for many connections at once. `receive` must be called before the input changes.
+    ///
+    /// Returns false if nothing was parsed, as for a long input. A pipeline is prefetched as its
+    /// own batch, because prefetching for many pipelines would overflow the CPU caches.
+    package func prepare(
+        _ input: borrowing IOBuffer, node: borrowing Node, output: borrowing IOBuffer,
+        into prefetches: inout [RecordStore.Prefetch]
+    ) -> Bool {
+        guard input.count <= Self.maxPreparedInput, wantsInput, caller.isAuthenticated,
+            !output.isBacklogged,
+            pendingCommand == nil, !batch.isSkipping
+        else { return false }
+        batch.prepare(input.readable, readLevel: state.readLevel, node, into: &prefetches)
+        return true
+    }
+
     /// Executes complete commands from `input` until none is left or back-pressure applies.
     package func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer) {
         defer { node.endBatch() }
@@ -166,7 +165,7 @@ package final class RedisConnection {
         (isThrottled, queue.maxBytes) = (false, 8 * output.highWaterMark)
         if !hasCaller { openCaller(node: &node) }
         if isMidCommand, !resumePendingCommand(&input, node: &node, output: &output) { return }
-        var ahead = takePrepared(output)
+        var ahead = batch.takePrepared(if: wantsInput && !output.isBacklogged)
         var batches = 0
         while wantsInput, !output.isBacklogged {
             if output.count >= Self.maxOutputBeforeLogin, !caller.isAuthenticated {
@@ -174,18 +173,23 @@ package final class RedisConnection {
                 return
             }
             if ahead == nil, !skipRejectedCommand(&input, &output) { return }
-            let parsedBatch = ahead ?? parseBatch(input.readable, node)
+            let parsedBatch =
+                ahead
+                ?? batch.parse(
+                    input.readable, isAuthenticated: caller.isAuthenticated,
+                    readLevel: state.readLevel, node)
             ahead = nil
             if node.replica.store.hasColdValues, startColdValueWait(input.readable.first, node) {
                 return
             }
             var consumed = 0
-            for (position, parsed) in batch.enumerated()
+            for (position, parsed) in batch.commands.enumerated()
             where !isClosing && !output.isBacklogged {
-                if parsed.name != Self.get, parsed.name != Self.set {
+                if parsed.kind != .get, parsed.kind != .set {
                     node.isBatching =
-                        position + 1 < batch.count
-                        ? batch[position + 1].hash == parsed.hash : !parsedBatch.isExhausted
+                        position + 1 < batch.commands.count
+                        ? batch.commands[position + 1].hash == parsed.hash
+                        : !parsedBatch.isExhausted
                 }
                 let isTraced =
                     node.context.advanceSampleCountdown() && beginSpan(of: parsed, node: &node)
@@ -199,13 +203,13 @@ package final class RedisConnection {
                 consumed = parsed.end
                 if prefixedCommand.encoded != nil || isWaitingForBarrier { break }
             }
-            let isBatchDone = isClosing || consumed == batch.last?.end ?? 0
-            batch.removeAll(keepingCapacity: true)
+            let isBatchDone = isClosing || consumed == batch.commands.last?.end ?? 0
+            batch.finish()
             if let command = prefixedCommand.encoded {
                 prefixedCommand.encoded = nil
                 // The command counts towards sampling when it is executed with its prefix.
                 node.context.sampler.countdown &+= 1
-                decoder.reset()
+                batch.discard()
                 input.consume(consumed)
                 input.prepend(command)
                 continue
@@ -213,7 +217,7 @@ package final class RedisConnection {
             guard isBatchDone else {
                 // Commands that were parsed but not executed stay in the input and are parsed
                 // again.
-                decoder.reset()
+                batch.discard()
                 return input.consume(consumed)
             }
             input.consume(parsedBatch.length)
@@ -235,24 +239,23 @@ package final class RedisConnection {
     private func startColdValueWait(_ first: UInt8?, _ node: borrowing Node) -> Bool {
         guard first == UInt8(ascii: "*"), coldValueWait.shouldCheck(), mayRunBatch(),
             coldValueWait.begin(
-                node.replica.store.nonResidentValues(of: hashes + additionalKeyHashes(node)),
+                node.replica.store.nonResidentValues(of: batch.keyHashes(node)),
                 at: node.now.instant)
         else { return false }
-        batch.removeAll(keepingCapacity: true)
-        decoder.reset()
+        batch.discard()
         return true
     }
 
     /// Discards the remaining bytes of an oversized command. Returns false while more of them are
     /// expected.
     private func skipRejectedCommand(_ input: inout IOBuffer, _ output: inout IOBuffer) -> Bool {
-        guard decoder.isSkipping else { return true }
+        guard batch.isSkipping else { return true }
         do throws(RESPProtocolError) {
-            input.consume(try decoder.skip(over: input.readable))
+            input.consume(try batch.skip(over: input.readable))
         } catch {
             closeWithError(error, &output)
         }
-        return !decoder.isSkipping
+        return !batch.isSkipping
     }
 
     private func reject(
@@ -330,23 +333,23 @@ package final class RedisConnection {
         _ parsed: ParsedCommand, node: inout Node, replies output: inout IOBuffer
     ) {
         let command = parsed.command
-        let name = decoder[command, 0]
+        let name = batch[command, 0]
         let known = RESPCommandSpec.named(name)
         let database = state.multiState?.database ?? state.database
         if database > 0, let known, known.accepts(arguments: command.count),
-            prefixedCommand.addPrefix(of: database, to: decoder.arguments(of: command), known)
+            prefixedCommand.addPrefix(of: database, to: batch.arguments(of: command), known)
         {
             return
         }
         guard
             caller.isUnrestricted
                 || admit(
-                    known, decoder.arguments(of: command), database: database, node: &node,
+                    known, batch.arguments(of: command), database: database, node: &node,
                     output: &output)
         else { return }
         if state.multiState != nil, known?.traits.contains(.notQueued) != true {
             return TransactionCommands.enqueue(
-                RedisCommandContext(self), known, decoder.arguments(of: command),
+                RedisCommandContext(self), known, batch.arguments(of: command),
                 unknown: unknownCommandError(command), node: node,
                 output: &output)
         }
@@ -365,7 +368,7 @@ package final class RedisConnection {
                         + " PING / QUIT / RESET are allowed in this context")
             }
         }
-        let arguments = decoder.arguments(of: command)
+        let arguments = batch.arguments(of: command)
         if let moved = ClusterCommands.redirection(spec, arguments, node) {
             return reply(&output) { $0.appendError(moved) }
         }
@@ -397,9 +400,9 @@ package final class RedisConnection {
 
     private func unknownCommandError(_ command: RESPCommand) -> String {
         let quoted = (1..<min(command.count, 8)).map {
-            "'\(String(decoding: decoder[command, $0].prefix(64), as: UTF8.self))'"
+            "'\(String(decoding: batch[command, $0].prefix(64), as: UTF8.self))'"
         }
-        let name = String(decoding: decoder[command, 0].prefix(64), as: UTF8.self)
+        let name = String(decoding: batch[command, 0].prefix(64), as: UTF8.self)
         return "ERR unknown command '\(name)', with args beginning with: "
             + quoted.joined(separator: " ")
     }

@@ -73,12 +73,12 @@ struct SetOptions {
     static func needsAtomicCommand(_ arguments: RESPArguments) -> Bool {
         guard arguments.count > 3 else { return false }
         return (3..<arguments.count).contains { index in
-            atomicOptions.contains(RedisConnection.packed(arguments[index]))
+            atomicOptions.contains(ParsedCommand.packed(arguments[index]))
         }
     }
 
     private static let atomicOptions = ["nx", "xx", "ifeq", "get", "keepttl"].map {
-        Array($0.utf8).withUnsafeBytes(RedisConnection.packed)
+        Array($0.utf8).withUnsafeBytes(ParsedCommand.packed)
     }
 
     private static func option(_ argument: UnsafeRawBufferPointer) -> String {
