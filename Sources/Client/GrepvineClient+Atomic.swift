@@ -228,7 +228,7 @@ extension Client {
         let key = try validate(key)
         let outcome = try await send(
             .outcome(of: command, on: key), of: .owner(Partition(of: key)), timeout: timeout)
-        if case .error(let text) = outcome.reply { throw Failure(.badRequest, text) }
+        if case .error(let text, _) = outcome.reply { throw Failure(.badRequest, text) }
         return outcome
     }
 }

@@ -57,7 +57,7 @@ extension Client {
             if reply == CollectionPage.invalidRoot {
                 throw Failure(.badResponse, "the chunk index of collection \(key) is corrupt")
             }
-            if case .error(let text) = reply {
+            if case .error(let text, _) = reply {
                 throw Failure(.badResponse, "the node cannot reassemble collection \(key): \(text)")
             }
             guard let page = CollectionPage(reply), var entry = root ?? page.root else {

@@ -172,8 +172,7 @@ extension CommandReply {
         guard case .array(let replies) = self, let last = replies.last else {
             throw .unexpectedResponse.indefinite
         }
-        guard case .error(let text) = last else { return last }
-        let isTooLarge = text.split(whereSeparator: "()".contains).contains("max-value-size")
-        throw Failure(isTooLarge ? .tooLarge : .badRequest, text)
+        guard case .error(let text, let code) = last else { return last }
+        throw Failure(code == .tooLarge ? .tooLarge : .badRequest, text)
     }
 }

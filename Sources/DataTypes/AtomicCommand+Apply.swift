@@ -100,7 +100,7 @@ extension AtomicCommand {
             return reply
         } catch {
             value?.missingChunks = error.missingChunks
-            return error.missingChunks.isEmpty ? .error(error.text) : .null
+            return error.missingChunks.isEmpty ? error.reply : .null
         }
     }
 }

@@ -105,7 +105,7 @@ final class LuaScriptRun {
         if reply.size > LuaEngine.maxMemory {
             reply = .error("ERR script exceeded the memory limit")
         }
-        if case .error(let text) = reply {
+        if case .error(let text, _) = reply {
             push(Array(text.utf8), state)
             return 1
         }
@@ -135,7 +135,7 @@ final class LuaScriptRun {
         case .bytes(let bytes): push(bytes, state)
         case .ok: push("OK", named: "ok", state)
         case .status(let text): push(text, named: "ok", state)
-        case .error(let text): push(text, named: "err", state)
+        case .error(let text, _): push(text, named: "err", state)
         case .double(let number): push(Array(number.shortestText.utf8), state)
         case .byProtocol(let resp2, let resp3): push(usesRESP3 ? resp3 : resp2, state)
         case .streams(let replies):

@@ -124,17 +124,18 @@ struct ValueTests {
         #expect(request == .set("k", value: Array(#"["a/b"]"#.utf8), .json, .never, nil))
     }
 
-    @Test("update fails if the node rejects the new value")
-    func rejectedUpdate() async throws {
+    @Test("update fails if the node rejects the new value", arguments: [false, true])
+    func rejectedUpdate(isTooLarge: Bool) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.onData {
             guard case .atomic = $0.request else { return .reply(.entry(nil)) }
-            return .reply(.atomic(.array([.error("ERR too large")]), FakeCluster.version))
+            let error = CommandReply.error("ERR rejected", isTooLarge ? .tooLarge : .other)
+            return .reply(.atomic(.array([error]), FakeCluster.version))
         }
         try await withClient(.untimed(proxy: cluster.seeds[0])) { client in
             let failure = await thrown { try await client.update("k") { _ in [1] } }
-            #expect(failure?.code == .badRequest)
+            #expect(failure?.code == (isTooLarge ? .tooLarge : .badRequest))
         }
     }
 

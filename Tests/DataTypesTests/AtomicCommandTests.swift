@@ -180,7 +180,7 @@ struct AtomicCommandTests {
         #expect(Self.apply("append lo", to: "hel").reply == .integer(5))
         let long = Self.apply("append lo", to: "hel", limit: 4)
         #expect(long.value?.bytes == Array("hel".utf8))
-        guard case .error(let text) = long.reply else {
+        guard case .error(let text, .tooLarge) = long.reply else {
             Issue.record("\(long.reply)")
             return
         }

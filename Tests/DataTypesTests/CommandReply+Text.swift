@@ -8,7 +8,7 @@ extension CommandReply {
         switch self {
         case .ok: return "OK"
         case .null: return "-"
-        case .status(let text), .error(let text): return text
+        case .status(let text), .error(let text, _): return text
         case .integer(let number): return "\(number)"
         case .double(let number): return number.shortestText
         case .bytes(let bytes): return String(decoding: bytes, as: UTF8.self)

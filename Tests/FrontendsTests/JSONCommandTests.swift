@@ -16,7 +16,7 @@ struct JSONCommandTests {
             switch command.apply(to: &value, context) {
             case .bytes(let bytes), .byProtocol(.bytes(let bytes), _):
                 String(decoding: bytes, as: UTF8.self)
-            case .error(let text): text
+            case .error(let text, _): text
             case .integer(let number): "\(number)"
             case let other: "\(other)"
             }

@@ -58,7 +58,7 @@ extension Computation {
         }.value
         if let time = reply.time { client.flights.clockOffset = time - SystemClock.wall() }
         let outcome = try request.output(in: try reply.response())
-        guard case .error(let text) = outcome.reply else {
+        guard case .error(let text, _) = outcome.reply else {
             return (outcome.reply, outcome.version, sentAt)
         }
         guard case .fill(_, _?) = command else { throw Failure(.badRequest, text) }

@@ -8,7 +8,7 @@ extension TransactionContext {
     func refusal(ofScriptCommand command: [[UInt8]]) -> CommandReply? {
         guard let permissions else { return nil }
         let definition: CommandDefinition
-        do { definition = try Self.definition(of: command) } catch { return .error(error.text) }
+        do { definition = try Self.definition(of: command) } catch { return error.reply }
         guard let operation = definition.access.operation(command, database: database) else {
             return .error("ERR unknown subcommand of '\(definition.name)'")
         }

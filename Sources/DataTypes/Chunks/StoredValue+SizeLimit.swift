@@ -91,7 +91,7 @@ extension CommandFailure {
     fileprivate static func tooLarge(_ subject: String, _ size: Int, limit: Int) -> CommandFailure {
         CommandFailure(
             text: "ERR \(subject) would have \(size) bytes, the limit is \(limit)"
-                + " (max-value-size); nothing was written")
+                + " (max-value-size); nothing was written", .tooLarge)
     }
 }
 

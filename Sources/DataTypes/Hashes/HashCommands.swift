@@ -130,7 +130,7 @@ extension AtomicCommand {
             do throws(CommandFailure) {
                 sum = try add(step, to: &field)
             } catch {
-                throw error.text == CommandFailure.notInteger.text
+                throw error.code == .notInteger
                     ? CommandFailure(text: "ERR hash value is not an integer") : error
             }
             set(name, to: field?.bytes ?? [], at: position, in: &fields)

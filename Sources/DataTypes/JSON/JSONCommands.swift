@@ -252,12 +252,18 @@ enum JSONCommands {
 extension CommandFailure {
     /// The error for an argument or a result. The code of the violation follows `ERR`.
     fileprivate init(_ violation: SchemaViolation) {
-        self.init(text: "ERR \(violation.code): \(violation.reason)")
+        let code: CommandReply.ErrorCode =
+            switch violation.kind {
+            case .invalidJSON: .invalidJSON
+            case .schema: .schemaViolation
+            case .tooLarge: .tooLarge
+            }
+        self.init(text: "ERR \(violation.code): \(violation.reason)", code)
     }
 
     /// The error from reading the stored value, which has the wrong type if it is not JSON.
     fileprivate init(stored violation: SchemaViolation) {
         let text = "WRONGTYPE the value is not a JSON document: \(violation.reason)"
-        self = violation.kind == .invalidJSON ? Self(text: text) : Self(violation)
+        self = violation.kind == .invalidJSON ? Self(text: text, .wrongType) : Self(violation)
     }
 }

@@ -25,7 +25,7 @@ extension AtomicCommand {
             let new = arguments.dropFirst().map { CollectionElement($0) }
             let lines = CollectionTextCodec.encode(isAtHead ? new.reversed() : new)
             do throws(CommandFailure) { try StoredValue.checkElements(in: lines, context) } catch {
-                return .error(error.text)
+                return error.reply
             }
             // Drop the second reference to the list to avoid a copy on write.
             value?.bytes = []

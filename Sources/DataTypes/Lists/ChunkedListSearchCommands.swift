@@ -22,7 +22,7 @@ extension AtomicCommand {
             return reply
         } catch {
             value?.missingChunks = error.missingChunks
-            return error.missingChunks.isEmpty ? .error(error.text) : .null
+            return error.missingChunks.isEmpty ? error.reply : .null
         }
     }
 
@@ -142,7 +142,7 @@ private struct ListParts {
         let old = try text(of: part)
         var subset: StoredValue? = StoredValue(old, .list)
         let reply = AtomicCommand(command).applyToAllElements(of: &subset, context)
-        if case .error(let text) = reply { throw CommandFailure(text: text) }
+        if case .error(let text, let code) = reply { throw CommandFailure(text: text, code) }
         let new = subset?.bytes ?? []
         if new != old { changes[part] = new }
         return reply

@@ -281,7 +281,7 @@ extension AtomicCommand {
         guard offset <= Int64(context.maxValueSize - replacement.count) else {
             throw CommandFailure(
                 text: "ERR string exceeds maximum allowed size (max-value-size), the limit"
-                    + " is \(context.maxValueSize) bytes")
+                    + " is \(context.maxValueSize) bytes", .tooLarge)
         }
         stored = stored ?? StoredValue([])
         let end = Int(offset) + replacement.count

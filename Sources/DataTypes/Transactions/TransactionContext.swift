@@ -145,7 +145,7 @@ package struct TransactionContext: Sendable {
                 let batch = try performBatch(positions.map { commands[$0] }, on: Key(command[1]))
                 for (position, reply) in zip(positions, batch) { replies[position] = reply }
             } catch {
-                for position in positions { replies[position] = .error(error.text) }
+                for position in positions { replies[position] = error.reply }
             }
         }
         return replies
@@ -188,7 +188,9 @@ package struct TransactionContext: Sendable {
 
     /// Executes a single-key command as a step of a multi-key command, and throws its error.
     mutating func require(_ command: [[UInt8]]) throws(CommandFailure) {
-        if case .error(let text) = perform(command) { throw CommandFailure(text: text) }
+        if case .error(let text, let code) = perform(command) {
+            throw CommandFailure(text: text, code)
+        }
     }
 
     private mutating func execute(_ command: [[UInt8]]) -> CommandReply {
@@ -208,7 +210,7 @@ package struct TransactionContext: Sendable {
             if !error.missingChunks.isEmpty {
                 missingInput = .keys(keys(ofChunks: error.missingChunks))
             }
-            return missingInput == nil ? .error(error.text) : Self.missingInputReply
+            return missingInput == nil ? error.reply : Self.missingInputReply
         }
     }
 

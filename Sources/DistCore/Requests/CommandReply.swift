@@ -20,8 +20,14 @@ package enum CommandReply: Hashable, Sendable {
     case double(Double)
     /// A reply whose content depends on the version of the protocol, as for JSON.NUMINCRBY.
     indirect case byProtocol(resp2: CommandReply, resp3: CommandReply)
-    /// The command failed and changed nothing. The text starts with an error code such as `ERR`.
-    case error(String)
+    /// The command failed and changed nothing. The text starts with a Redis prefix such as `ERR`.
+    case error(String, ErrorCode = .other)
+
+    /// The cause of an error, for the interfaces that report it in their own terms. The raw values
+    /// are part of the protocol.
+    package enum ErrorCode: UInt8, Sendable {
+        case other, wrongType, tooLarge, invalidJSON, schemaViolation, notInteger
+    }
 
     /// The nested replies of an aggregate; empty for any other reply.
     package var elements: [CommandReply] {
@@ -40,7 +46,7 @@ package enum CommandReply: Hashable, Sendable {
         case .ok, .status, .null, .integer, .double: 0
         case .bytes(let bytes): bytes.count
         case .array, .map, .pairs, .streams, .set, .byProtocol: elements.reduce(0) { $0 + $1.size }
-        case .error(let text): text.utf8.count
+        case .error(let text, _): text.utf8.count
         }
     }
 

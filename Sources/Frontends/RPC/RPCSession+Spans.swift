@@ -55,7 +55,7 @@ extension Response {
         switch self {
         case .failure(let failure): failure.code.rawValue
         case .ingested(let result): result.failure?.code.rawValue
-        case .atomic(.error(let text), _):
+        case .atomic(.error(let text, _), _):
             ErrorReply.code(ofPrefix: String(text.prefix(16).prefix { $0 != " " }))
         default: nil
         }

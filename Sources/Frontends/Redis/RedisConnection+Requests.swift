@@ -314,7 +314,7 @@ extension RedisConnection {
     /// has declined. Returns false if the response is final.
     func continueScript(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
         guard singleKeyScript?.number == number, let (_, key, command) = singleKeyScript.take(),
-            case .atomic(.error(ScriptError.needsTransaction), _) = response
+            case .atomic(.error(ScriptError.needsTransaction, _), _) = response
         else { return false }
         let arguments = Array(command.arguments[2...])
         let script = Transaction(

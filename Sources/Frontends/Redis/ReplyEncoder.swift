@@ -118,7 +118,7 @@ struct ReplyEncoder {
         case .null: output.appendNull(version)
         case .integer(let number): output.appendInteger(number)
         case .bytes(let bytes): output.appendBulk(bytes)
-        case .error(let text): output.appendError(text)
+        case .error(let text, _): output.appendError(text)
         case .double(let number): output.appendDouble(number, version)
         case .byProtocol(let resp2, let resp3):
             return append(version == .two ? resp2 : resp3, version, to: &output)

@@ -132,8 +132,8 @@ struct KeyWriteHandler: HTTPHandler {
             throw request.notFound(request.finish(.miss, &node))
         case .atomic(.null, _): throw unmetPrecondition(&node)
         case .atomic(.array(let replies), let version):
-            if case .error(let text)? = replies.last {
-                throw isPatch ? Self.patchProblem(text, &node) : .badRequest(text)
+            if case .error(let text, let code)? = replies.last {
+                throw isPatch ? Self.patchProblem(text, code, &node) : .badRequest(text)
             }
             return (version, replies.first == .integer(1))
         default: throw HTTPProblem(unexpected: response)
@@ -168,19 +168,21 @@ struct KeyWriteHandler: HTTPHandler {
         }
     }
 
-    /// Translates an error of JSON.MERGE at the root. Any that is not listed concerns a size.
-    private static func patchProblem(_ error: String, _ node: inout Node) -> HTTPProblem {
-        guard !error.hasPrefix("WRONGTYPE") else {
-            return HTTPProblem(409, "wrong-type", String(error.dropFirst("WRONGTYPE ".count)))
-        }
-        for kind in [SchemaViolation.Kind.invalidJSON, .schema] {
-            let prefix = "ERR \(kind.rawValue): "
-            guard error.hasPrefix(prefix) else { continue }
+    /// Translates an error of JSON.MERGE. The detail leaves out the codes that begin the text.
+    private static func patchProblem(
+        _ text: String, _ code: CommandReply.ErrorCode, _ node: inout Node
+    ) -> HTTPProblem {
+        let detail = String(text.drop { $0 != " " }.dropFirst())
+        switch code {
+        case .wrongType: return HTTPProblem(409, "wrong-type", detail)
+        case .tooLarge: return HTTPProblem(413, "too-large", detail)
+        case .invalidJSON, .schemaViolation:
             node.context.metrics.httpKeys[.invalidDocument] += 1
-            return HTTPProblem(
-                422, kind.rawValue, error.dropFirst(prefix.count) + "; nothing was written")
+            let kind: SchemaViolation.Kind = code == .invalidJSON ? .invalidJSON : .schema
+            let reason = detail.dropFirst("\(kind.rawValue): ".count)
+            return HTTPProblem(422, kind.rawValue, reason + "; nothing was written")
+        case .other, .notInteger: return .badRequest(detail)
         }
-        return HTTPProblem(413, "too-large", String(error.dropFirst("ERR ".count)))
     }
 
     private static func expiration(_ text: String?) throws(HTTPProblem) -> Expiration? {

@@ -43,7 +43,7 @@ struct PathRead: Sendable {
             return selection
         case .atomic(.null, _):
             throw HTTPProblem(404, "path-not-found", "the path selects nothing", headers: headers)
-        case .atomic(.error(let reason), _):
+        case .atomic(.error(let reason, _), _):
             throw HTTPProblem(409, "wrong-type", "the value is not a JSON document: \(reason)")
         case .failure(let failure) where failure.code == .tooLarge:
             throw HTTPProblem(422, failure.code.rawValue, failure.message)

@@ -90,7 +90,7 @@ extension SystemRecordRequest {
                 WriteReceipt(
                     version: version, acks: Consistency.quorum.required(of: owners), owners: owners)
             )
-        case (.write, .error(let text)):
+        case (.write, .error(let text, _)):
             return .failure(Failure(.tooLarge, cause: text, outcome: .notApplied))
         default: break
         }

@@ -111,9 +111,9 @@ extension JobCoordinator {
         case .atomic(.null, _), .atomic(.array([.integer(0)]), _):
             attempt?.counts.skipped += 1
         case .failure(let failure): attempt?.fail(failure)
-        case .atomic(.error(let text), _): attempt?.fail(Failure(.badRequest, text))
+        case .atomic(.error(let text, _), _): attempt?.fail(Failure(.badRequest, text))
         case .atomic(.array(let replies), _):
-            guard case .error(let text)? = replies.first else { fallthrough }
+            guard case .error(let text, _)? = replies.first else { fallthrough }
             attempt?.fail(Failure(.badRequest, text))
         default: attempt?.fail(Failure(.badRequest, "unexpected reply for the key \(key)"))
         }

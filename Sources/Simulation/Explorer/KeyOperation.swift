@@ -124,7 +124,7 @@ extension KeyOperation {
     func reply(from response: Response) -> ModelReply? {
         func shortened(_ reply: CommandReply) -> CommandReply {
             switch reply {
-            case .error(let text) where text.hasPrefix("WRONGTYPE"): Self.wrongType
+            case .error(let text, _) where text.hasPrefix("WRONGTYPE"): Self.wrongType
             case .array(let replies): .array(replies.map(shortened))
             default: reply
             }

@@ -21,7 +21,7 @@ extension AtomicCommand {
                 command += [Array(String(point.score).utf8), try arguments[index + 2]]
             }
             let reply = AtomicCommand(command).apply(to: &value, context)
-            if case .error(let text) = reply { throw CommandFailure(text: text) }
+            if case .error(let text, let code) = reply { throw CommandFailure(text: text, code) }
             return reply
         },
         .reads(

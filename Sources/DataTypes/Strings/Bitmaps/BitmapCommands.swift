@@ -90,7 +90,7 @@ extension AtomicCommand {
             throw CommandFailure(
                 text:
                     "ERR the value would have \((Int(offset) + width + 7) / 8) bytes, the limit is"
-                    + " \(context.maxValueSize) (max-value-size); nothing was written")
+                    + " \(context.maxValueSize) (max-value-size); nothing was written", .tooLarge)
         }
         return Int(offset)
     }

@@ -173,12 +173,11 @@ enum WriteOutcome {
         case .written(let receipt): self = .applied(receipt.version, existed: receipt.existed)
         case .atomic(.null, _): self = .unmet
         case .atomic(let reply, let version):
-            guard case .error(let text) = reply.elements.last ?? reply else {
+            guard case .error(let text, let cause) = reply.elements.last ?? reply else {
                 self = .applied(version, existed: true)
                 return
             }
-            // Within a batch, DEL cannot fail, and a well-formed SET fails only on the size limit.
-            let code: Failure.Code = reply.elements.isEmpty ? .badRequest : .tooLarge
+            let code: Failure.Code = cause == .tooLarge ? .tooLarge : .badRequest
             let message = text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text
             self = .failed(Failure(code, message).with(.notApplied))
         default:

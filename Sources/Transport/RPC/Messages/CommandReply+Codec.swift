@@ -39,8 +39,10 @@ extension MsgpackWriter {
         case .double(let number):
             write(UInt64(ReplyTag.double.rawValue))
             write(number.bitPattern)
-        case .error(let text):
+        case .error(let text, let code):
             write(UInt64(ReplyTag.error.rawValue))
+            writeArray(count: 2)
+            write(UInt64(code.rawValue))
             write(text)
         case .status(let text):
             write(UInt64(ReplyTag.status.rawValue))
@@ -82,7 +84,12 @@ extension MsgpackReader {
             return .null
         case .integer: return .integer(try readInt())
         case .bytes: return .bytes(try readBytes())
-        case .error: return .error(try readString())
+        case .error:
+            try enterArray(2)
+            guard let code = CommandReply.ErrorCode(rawValue: try readUInt8()) else {
+                throw .invalid("an error code")
+            }
+            return .error(try readString(), code)
         case .status: return .status(try readString())
         case .double: return .double(Double(bitPattern: try readUInt()))
         case .array: return .array(try readReplies(depth))
