@@ -15,6 +15,15 @@ import Testing
 struct RedisPermissionTests {
     private let node = SecureRedisNode()
 
+    @Test("requests of other protocols have the categories of the commands they stand for")
+    func sharedRules() {
+        let rules: [CommandRule] = [
+            .get, .set, .delete, .expire, .flushAll, .grep, .info, .clusterSlots, .configGet,
+            .configSet,
+        ]
+        #expect(rules.filter { !RedisCommandNames.rules.contains($0) } == [])
+    }
+
     @Test("every command and subcommand is refused to a user without commands")
     func everyRule() throws {
         let client = node.user("~* &*")
