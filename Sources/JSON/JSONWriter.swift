@@ -245,3 +245,50 @@ package struct JSONWriter {
         bytes.append(UInt8(ascii: "\""))
     }
 }
+
+/// Writes `Encodable` reports. The name of a member is its coding key in snake_case. A duration is
+/// in microseconds if its key ends with `Micros`, and otherwise in milliseconds.
+extension JSONWriter {
+    /// Returns a report, followed by a line feed.
+    package static func line(encoding report: any Encodable) -> String {
+        text { $0.encode(report) } + "\n"
+    }
+
+    package mutating func member(_ name: String, encoding report: any Encodable) {
+        writeName(name)
+        encode(report)
+    }
+
+    /// Adds the properties of a struct to the current object.
+    package mutating func members(of report: any Encodable) {
+        members(ShapeEncoder.split(report))
+    }
+
+    private mutating func members(_ encoder: ShapeEncoder) {
+        for (key, part) in encoder.parts {
+            writeName(key.map { $0.isUppercase ? "_" + $0.lowercased() : "\($0)" }.joined())
+            encode(key.hasSuffix("Micros") ? (part as? Duration)?.wholeMicroseconds ?? part : part)
+        }
+    }
+
+    private mutating func encode(_ part: (any Encodable)?) {
+        guard let part else { return literal("null") }
+        switch part {
+        case is Bool, is any BinaryInteger: literal("\(part)")
+        case is String, is NodeID, is Address, is KeyID, is Probability, is ChaosDirections:
+            value("\(part)")
+        case let number as Double: literal(number.isFinite ? "\(number)" : "null")
+        case let time as Duration: encode(time.wholeMilliseconds)
+        case let slot as Slot: encode(slot.number)
+        case let partition as Partition: encode(partition.number)
+        case let key as Key: object { $0.member("text", orBase64: "bytes", key.bytes) }
+        default:
+            let encoder = ShapeEncoder.split(part)
+            switch encoder.shape {
+            case .single: encode(encoder.parts[0].value)
+            case .list: array { for element in encoder.parts { $0.encode(element.value) } }
+            case .fields: object { $0.members(encoder) }
+            }
+        }
+    }
+}

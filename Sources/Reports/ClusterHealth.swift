@@ -165,14 +165,7 @@ extension ClusterHealth.MemberHealth {
                 for use in health.memoryUses { json.member(use.name, use.bytes) }
             }
         }
-        if let activity = health?.activity {
-            json.object("activity") { json in
-                json.member("uptimeMilliseconds", activity.uptimeMilliseconds)
-                json.member("reads", activity.reads)
-                json.member("writes", activity.writes)
-                json.member("greps", activity.greps)
-            }
-        }
+        if let activity = health?.activity { json.member("activity", encoding: activity) }
         if let repair {
             json.member("hints", repair.hints)
             json.member("lastSyncMilliseconds", repair.maxTimeSinceInSync?.wholeMilliseconds)

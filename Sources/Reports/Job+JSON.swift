@@ -37,11 +37,6 @@ extension Job {
             json.member("parts_done", worker.doneParts)
             json.member("applied", worker.counts.applied)
         }
-        json.objects("errors", of: errors) { json, error in
-            json.member("worker", error.worker)
-            json.member("code", error.code)
-            json.member("count", error.count)
-            json.member("message", error.message)
-        }
+        json.member("errors", encoding: errors)
     }
 }

@@ -20,11 +20,9 @@ extension PrefixStatistics {
             json.member("complete", isComplete)
             json.member("missing_partitions", missingPartitions)
             json.member("reasons", reasonNames)
-            total.writeMembers(to: &json)
+            json.members(of: total)
             json.object("types") { json in
-                for (name, totals) in totalsByName {
-                    json.object(name) { totals.writeMembers(to: &$0) }
-                }
+                for (name, totals) in totalsByName { json.member(name, encoding: totals) }
             }
         }
     }
@@ -51,13 +49,5 @@ extension GrepvineTop {
                 json.member("bytes", row.bytes)
             }
         }
-    }
-}
-
-extension PrefixStatistics.Totals {
-    fileprivate func writeMembers(to json: inout JSONWriter) {
-        json.member("keys", keys)
-        json.member("expiring_keys", expiringKeys)
-        json.member("bytes", bytes)
     }
 }

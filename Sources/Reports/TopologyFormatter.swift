@@ -58,12 +58,7 @@ package struct TopologyFormatter {
             json.member("remainingBytes", remainingBytes)
             json.member("obstacles", report.obstacles)
             json.objects("members", of: rows) { Self.write($1, to: &$0) }
-            json.objects("waiting", of: report.waiting) { json, node in
-                json.member("name", node.name)
-                json.member("address", "\(node.address)")
-                json.member("admission", node.admission.rawValue)
-                json.member("reason", node.reason)
-            }
+            json.member("waiting", encoding: report.waiting)
             if listsOwners { writeOwners(to: &json) }
         }
     }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineJSON
 import Testing
 
 @testable import GrepvineTools
@@ -40,15 +41,16 @@ struct ChaosTests {
 
     @Test("the JSON output has the same rules and counters as the table")
     func json() {
-        #expect(
-            ChaosFormatter.json(Self.report)
-                == #"{"rules":[{"peer":null,"direction":"out","blocked":false,"drop":"10%","#
-                + #""duplicate":"0%","delayMicros":20000,"jitterMicros":1500,"#
-                + #""remainingMilliseconds":null},"#
-                + #"{"peer":"n2","direction":"in","blocked":true,"drop":"0%","duplicate":"0%","#
-                + #""delayMicros":0,"jitterMicros":0,"remainingMilliseconds":29500}],"#
-                + #""dropped":7,"delayed":0,"duplicated":0,"overflowed":0,"queuedBytes":128}"#
-                + "\n")
+        let expected = """
+            {"rules":[{"peer":null,"direction":"out","faults":{"blocked":false,"drop":"10%",\
+            "duplicate":"0%","delay_micros":20000,"jitter_micros":1500},\
+            "remaining_milliseconds":null},\
+            {"peer":"n2","direction":"in","faults":{"blocked":true,"drop":"0%","duplicate":"0%",\
+            "delay_micros":0,"jitter_micros":0},"remaining_milliseconds":29500}],\
+            "counts":{"dropped":7,"delayed":0,"duplicated":0,"overflowed":0,"queued_bytes":128}}
+
+            """
+        #expect(JSONWriter.line(encoding: Self.report) == expected)
     }
 
     @Test(

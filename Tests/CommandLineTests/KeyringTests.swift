@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineJSON
 import GrepvineTransport
 import Testing
 
@@ -101,9 +102,9 @@ struct KeyringTests {
 
                 """)
         #expect(
-            KeyringFormatter.json(report).hasPrefix(
+            JSONWriter.line(encoding: report).hasPrefix(
                 #"{"keyring":{"version":4,"primary":"00000002","keys":["00000001","00000002"]}"#))
-        #expect(KeyringFormatter.json(report).contains(#""state":"silent","keyring":null"#))
+        #expect(JSONWriter.line(encoding: report).contains(#""state":"silent","keyring":null"#))
     }
 
     @Test("a key is identified by its printed ID, by a key file or by the key itself")

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineJSON
 import GrepvineReports
 import GrepvineTransport
 import Testing
@@ -42,12 +43,12 @@ struct OutputFormatTests {
             MemberFormatter.table([member], color: true).split(separator: "\n")[1].hasPrefix(
                 "\u{1b}[33mn\"1"))
         #expect(
-            MemberFormatter.json([member])
+            JSONWriter.line(encoding: [member])
                 == #"[{"name":"n\"1","id":"ab000000000000000000000000000001","state":"suspect","#
                 + #""address":"[::1]:1","respPort":0,"httpPort":3,"zone":"","incarnation":2,"#
                 + #""bootEpoch":4,"partitions":5,"recovering":6,"suspectedBy":3,"#
                 + #""roundTripMicros":1056,"callMicros":null,"avoided":false,"#
-                + #""clockOffsetMillis":-3600040,"protocols":[1,2]}]"#)
+                + #""clockOffsetMillis":-3600040,"protocols":[1,2]}]"# + "\n")
     }
 
     @Test("a key's placement shows its slot, partition, route and owners")
@@ -61,7 +62,7 @@ struct OutputFormatTests {
         #expect(text.contains("route      asks n1\n"))
         #expect(text.contains("n\"1   suspect"))
         #expect(
-            explanation.json.hasPrefix(
+            JSONWriter.line(encoding: explanation).hasPrefix(
                 #"{"key":{"text":"k"},"slot":\#(Slot(of: key).number),"#))
     }
 

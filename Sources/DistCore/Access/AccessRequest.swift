@@ -26,7 +26,7 @@ package struct Credentials: Hashable, Sendable, CustomStringConvertible, CustomR
 
 /// A request to list or change the cluster's users and tokens. Rules have the syntax of Redis's
 /// ACL SETUSER; see `Role` and `AccountLimits`.
-package enum AccessRequest: Hashable, Sendable {
+package enum AccessRequest: Hashable, Sendable, Validated {
     case list
     /// Creates a user, or changes one unless `mustBeNew` is set.
     case setUser(name: String, rules: [String], mustBeNew: Bool)
@@ -44,12 +44,17 @@ package enum AccessRequest: Hashable, Sendable {
         case .deleteUsers, .revokeToken: .administrative("acl|deluser")
         }
     }
+
+    package var isValid: Bool {
+        guard case .createToken(_, let lifetime?, _) = self else { return true }
+        return lifetime >= .zero && lifetime.wholeMilliseconds <= ByteReader.maxCount
+    }
 }
 
 /// The result of an `AccessRequest`, or of a login.
-package struct AccessReport: Hashable, Sendable {
+package struct AccessReport: Hashable, Sendable, Codable {
     /// A user or token, without its secrets.
-    package struct Entry: Hashable, Sendable {
+    package struct Entry: Hashable, Sendable, Codable {
         /// The name of a user, or the ID of a token.
         package var name: String
         package var rules: String

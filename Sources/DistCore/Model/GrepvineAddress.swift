@@ -1,5 +1,5 @@
 /// The network address of a node: a host and a port.
-public struct GrepvineAddress: Hashable, Comparable, Sendable {
+public struct GrepvineAddress: Hashable, Comparable, Sendable, Codable {
     /// A host name or a literal IPv4 or IPv6 address, without brackets.
     public let host: String
     /// The port number.

@@ -4,7 +4,7 @@
 /// `{user1}:name`, only the tag is hashed, so keys with the same tag are stored on the same nodes.
 /// Keys that begin with the byte 0xFF followed by `grepvine` are reserved. A key is checked when it
 /// is used in a request, not when it is created.
-public struct GrepvineKey: Hashable, Sendable {
+public struct GrepvineKey: Hashable, Sendable, Codable {
     /// The raw bytes of the key.
     public let bytes: [UInt8]
 

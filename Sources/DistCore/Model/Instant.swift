@@ -26,7 +26,7 @@ package struct Instant: Hashable, Comparable, Sendable {
 
 /// A wall-clock time with millisecond resolution, as used for expiry times. Times that come from
 /// different machines are subject to clock skew.
-public struct GrepvineTime: Hashable, Comparable, Sendable {
+public struct GrepvineTime: Hashable, Comparable, Sendable, Codable {
     /// Milliseconds since the Unix epoch (1970-01-01 00:00:00 UTC).
     public let milliseconds: Int64
 
@@ -93,6 +93,9 @@ extension Duration {
         let (sum, carried) = scaled.addingReportingOverflow(attoseconds / 1_000_000_000)
         return overflow || carried ? (seconds < 0 ? .min : .max) : sum
     }
+
+    /// The duration in microseconds, truncated towards zero.
+    package var wholeMicroseconds: Int64 { Int64(clamping: attoseconds / 1_000_000_000_000) }
 
     /// The duration in milliseconds, truncated towards zero.
     package var wholeMilliseconds: Int64 {

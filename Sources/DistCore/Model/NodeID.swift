@@ -1,5 +1,5 @@
 /// The unique 128-bit identifier of a node. IDs are totally ordered and never reused.
-package struct NodeID: Hashable, Comparable, Sendable {
+package struct NodeID: Hashable, Comparable, Sendable, Codable {
     package let high: UInt64
     package let low: UInt64
 

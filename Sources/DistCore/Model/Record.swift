@@ -17,7 +17,7 @@ package enum WriteAdmission: UInt8, Sendable {
 
 /// A one-byte tag, stored with each value, that describes its format: `bytes`, `text` or `json`.
 /// Other raw values are used internally, for example for Redis collections.
-public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
+public struct GrepvineContentType: RawRepresentable, Hashable, Sendable, Codable {
     /// The tag as it is stored and sent.
     public let rawValue: UInt8
 

@@ -1,6 +1,6 @@
 /// One of the 16,384 hash slots, computed as in Redis Cluster so that cluster-aware Redis clients
 /// can route requests to owners.
-package struct Slot: Hashable, Comparable, Sendable {
+package struct Slot: Hashable, Comparable, Sendable, Validated {
     package let number: UInt16
 
     package static let count = 16_384
@@ -42,11 +42,13 @@ package struct Slot: Hashable, Comparable, Sendable {
         let isTag = close < key.byteCount && close > open + 1
         return CRC16.checksum(isTag ? key.extracting(open + 1..<close) : key).crc
     }
+
+    package var isValid: Bool { number < Self.count }
 }
 
 /// A range of sixteen contiguous slots, equivalent to a Dynamo partition or Riak vnode. It is the
 /// unit of ownership, digests, data transfer and anti-entropy.
-package struct Partition: Hashable, Comparable, Sendable {
+package struct Partition: Hashable, Comparable, Sendable, Validated {
     package let number: UInt16
 
     package static let count = 1024
@@ -65,6 +67,8 @@ package struct Partition: Hashable, Comparable, Sendable {
 
     /// Every partition, in order.
     package static let all: [Partition] = (0..<UInt16(count)).map(Partition.init(number:))
+
+    package var isValid: Bool { number < Self.count }
 }
 
 extension Partition: CustomStringConvertible {

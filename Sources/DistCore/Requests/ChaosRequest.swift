@@ -1,5 +1,5 @@
 /// A probability, stored in integer millionths so that results are the same on every machine.
-package struct Probability: Hashable, Comparable, Sendable {
+package struct Probability: Hashable, Comparable, Sendable, Validated {
     package let millionths: UInt32
 
     /// Returns nil if the probability would exceed 1.
@@ -21,6 +21,8 @@ package struct Probability: Hashable, Comparable, Sendable {
     package func sample(_ random: inout SeededGenerator) -> Bool {
         millionths > 0 && random.next() % 1_000_000 < UInt64(millionths)
     }
+
+    package var isValid: Bool { self <= .always }
 }
 
 extension Probability: CustomStringConvertible {
@@ -35,7 +37,7 @@ extension Probability: CustomStringConvertible {
 }
 
 /// Network faults to inject into the traffic between two nodes, in one direction.
-package struct LinkFaults: Hashable, Sendable {
+package struct LinkFaults: Hashable, Sendable, Validated {
     /// The probabilities that a datagram or frame is dropped or duplicated.
     package var drop = Probability.never
     package var duplicate = Probability.never
@@ -51,10 +53,19 @@ package struct LinkFaults: Hashable, Sendable {
     package init() {}
 
     package static let none = LinkFaults()
+
+    package var isValid: Bool { [delay, jitter].allSatisfy((.zero...Self.maxDelay).contains) }
+
+    private enum CodingKeys: String, CodingKey {
+        case isCut = "blocked"
+        case drop, duplicate
+        case delay = "delayMicros"
+        case jitter = "jitterMicros"
+    }
 }
 
 /// The traffic directions that a fault applies to, relative to the node that injects it.
-package struct ChaosDirections: OptionSet, Hashable, Sendable {
+package struct ChaosDirections: OptionSet, Hashable, Sendable, Validated {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -62,6 +73,8 @@ package struct ChaosDirections: OptionSet, Hashable, Sendable {
     package static let incoming = ChaosDirections(rawValue: 1)
     package static let outgoing = ChaosDirections(rawValue: 2)
     package static let both: ChaosDirections = [.incoming, .outgoing]
+
+    package var isValid: Bool { !isEmpty && isSubset(of: .both) }
 }
 
 extension ChaosDirections: CustomStringConvertible {
@@ -75,7 +88,7 @@ extension ChaosDirections: CustomStringConvertible {
 }
 
 /// A client request to show, set or remove the injected faults of one node.
-package enum ChaosRequest: Hashable, Sendable {
+package enum ChaosRequest: Hashable, Sendable, Validated {
     case show
     /// Sets the faults for a peer and direction, replacing any earlier rule for them. A nil peer
     /// means all peers, and a rule for a specific peer takes precedence. The rule expires after
@@ -86,15 +99,20 @@ package enum ChaosRequest: Hashable, Sendable {
 
     /// The upper limit for a rule's duration.
     package static let maxDuration = Duration.seconds(30 * 86_400)
+
+    package var isValid: Bool {
+        guard case .set(_, _, _, let duration?) = self else { return true }
+        return (.zero...Self.maxDuration).contains(duration)
+    }
 }
 
 /// An active fault injection rule.
-package struct ChaosRule: Hashable, Sendable {
+package struct ChaosRule: Hashable, Sendable, Validated {
     /// The name of the affected peer; nil for all peers.
     package var peer: String?
     package var directions: ChaosDirections
     package var faults: LinkFaults
-    /// Time until the rule expires, in whole milliseconds; nil if it never expires.
+    /// Time until the rule expires; nil if it never expires.
     package var remaining: Duration?
 
     package init(
@@ -105,10 +123,21 @@ package struct ChaosRule: Hashable, Sendable {
         self.faults = faults
         self.remaining = remaining
     }
+
+    package var isValid: Bool {
+        (.zero...ChaosRequest.maxDuration).contains(remaining ?? .zero)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case peer
+        case directions = "direction"
+        case faults
+        case remaining = "remainingMilliseconds"
+    }
 }
 
 /// Counts of the datagrams and frames affected by fault injection since the node started.
-package struct ChaosCounts: Hashable, Sendable {
+package struct ChaosCounts: Hashable, Sendable, Codable {
     package var dropped: UInt64 = 0
     package var delayed: UInt64 = 0
     package var duplicated: UInt64 = 0
@@ -118,10 +147,15 @@ package struct ChaosCounts: Hashable, Sendable {
     package var heldBytes = 0
 
     package init() {}
+
+    private enum CodingKeys: String, CodingKey {
+        case dropped, delayed, duplicated, overflowed
+        case heldBytes = "queuedBytes"
+    }
 }
 
 /// The active fault injection rules and the counters of one node.
-package struct ChaosReport: Hashable, Sendable {
+package struct ChaosReport: Hashable, Sendable, Codable {
     package var rules: [ChaosRule]
     package var counts: ChaosCounts
 

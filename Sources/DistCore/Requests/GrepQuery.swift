@@ -336,7 +336,7 @@ public struct GrepFilter: Hashable, Sendable {
 /// that here.
 public struct GrepSummary: Hashable, Sendable {
     /// A reason that a grep's results are incomplete.
-    public enum IncompleteReason: UInt8, CaseIterable, Hashable, Sendable {
+    public enum IncompleteReason: UInt8, CaseIterable, Hashable, Sendable, Codable {
         /// A partition had no reachable replica that was in sync, or no quorum of them.
         case unreachable = 0
         /// The query timed out.

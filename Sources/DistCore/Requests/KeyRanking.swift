@@ -96,3 +96,18 @@ package struct KeyRanking: Hashable, Sendable {
         return rows
     }
 }
+
+/// A report embeds the packed form, in which nodes exchange thousands of rows.
+extension KeyRanking: Codable {
+    package init(from decoder: any Decoder) throws {
+        self = try decoder.decode([UInt8].self) { bytes in
+            var reader = ByteReader(bytes)
+            return Self(reading: &reader)
+        }
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var container = encoder.singleValueContainer()
+        try container.encode(encoded)
+    }
+}

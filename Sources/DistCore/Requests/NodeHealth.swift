@@ -1,5 +1,5 @@
 /// A node's own report of its health and memory use.
-package struct NodeHealth: Hashable, Sendable {
+package struct NodeHealth: Hashable, Sendable, Codable {
     /// A description of the node's most severe problem; nil if it is healthy.
     package var problem: String?
     /// Number of keys that have a value.
@@ -16,10 +16,9 @@ package struct NodeHealth: Hashable, Sendable {
     package var evictableBytes = 0
     /// The node's counters. Only reports that were requested have them.
     package var activity: NodeActivity?
-    /// The node's memory usage by category. It is sent only together with `activity`.
+    /// The node's memory usage by category.
     package var memoryUses: [MemoryUse] = []
-    /// The bytes of live records in memory and spilled, as stored and without compression. They are
-    /// sent only together with `activity`.
+    /// The bytes of live records in memory and spilled, as stored and without compression.
     package var storedBytes = 0
     package var originalBytes = 0
 

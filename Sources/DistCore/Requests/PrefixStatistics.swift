@@ -17,9 +17,9 @@ package struct StatisticsQuery: Hashable, Sendable {
 }
 
 /// The number and size of the live keys with a prefix. Each key is counted on one replica.
-package struct PrefixStatistics: Hashable, Sendable {
+package struct PrefixStatistics: Hashable, Sendable, Validated {
     /// The sums over a group of keys. They saturate instead of overflowing.
-    package struct Totals: Hashable, Sendable {
+    package struct Totals: Hashable, Sendable, Codable {
         package var keys: UInt64
         /// The number of keys that have an expiry time.
         package var expiringKeys: UInt64
@@ -56,4 +56,6 @@ package struct PrefixStatistics: Hashable, Sendable {
     package mutating func add(_ others: [ContentType: Totals]) {
         for (type, totals) in others { types[type, default: Totals()].add(totals) }
     }
+
+    package var isValid: Bool { missingPartitions <= Partition.count }
 }

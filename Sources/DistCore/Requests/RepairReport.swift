@@ -1,5 +1,5 @@
 /// A request for a node's anti-entropy status, which can also trigger a repair.
-package struct RepairRequest: Hashable, Sendable {
+package struct RepairRequest: Hashable, Sendable, Codable {
     /// The partition to report on; nil for all partitions that the node owns.
     package var partition: Partition?
     /// Whether to start comparing with every other owner immediately.
@@ -13,7 +13,7 @@ package struct RepairRequest: Hashable, Sendable {
 
 /// A node's anti-entropy status. Partition counts cover the requested partitions; activity counters
 /// cover the entire node since it started.
-package struct RepairReport: Hashable, Sendable {
+package struct RepairReport: Hashable, Sendable, Validated {
     /// Number of requested partitions that have at least one other owner.
     package var partitions = 0
     /// Number of requested partitions that have another owner which is currently unreachable.
@@ -25,10 +25,10 @@ package struct RepairReport: Hashable, Sendable {
     /// Number of partitions that are still recovering after a restart with data loss (rule R5).
     package var recovering = 0
     /// The longest time since any of the partitions was last found identical on all reachable
-    /// owners, in whole milliseconds; nil if some partition never was.
+    /// owners; nil if some partition never was.
     package var maxTimeSinceInSync: Duration?
     /// The longest time since any of the partitions was last known to be fully replicated to all
-    /// its owners, in whole milliseconds; nil if some partition never was.
+    /// its owners; nil if some partition never was.
     package var maxTimeSinceReplicated: Duration?
     /// Number of writes stored for hinted handoff (rule H1).
     package var hints = 0
@@ -42,4 +42,19 @@ package struct RepairReport: Hashable, Sendable {
     package var receivedBytes: UInt64 = 0
 
     package init() {}
+
+    package var isValid: Bool {
+        let counts = [partitions, unreachable, dirty, differing, recovering, running, hints]
+        let ages = [maxTimeSinceInSync ?? .zero, maxTimeSinceReplicated ?? .zero]
+        return counts.allSatisfy { $0 <= UInt32.max } && ages.allSatisfy { $0 >= .zero }
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case partitions, differing, dirty, recovering, unreachable
+        case maxTimeSinceInSync = "lastSyncMilliseconds"
+        case maxTimeSinceReplicated = "lastReplicatedMilliseconds"
+        case hints, running, rounds, exchanges, differences
+        case applied = "repaired"
+        case sentBytes, receivedBytes
+    }
 }

@@ -226,9 +226,9 @@ package struct GrepBatch: Hashable, Sendable {
 
 /// The status of a cluster member, as seen by the node that handled the request. Membership spreads
 /// by gossip, so nodes may briefly disagree.
-public struct GrepvineMember: Hashable, Sendable {
+public struct GrepvineMember: Hashable, Sendable, Codable, Validated {
     /// A member's state in the SWIM failure detector (Das, Gupta and Motivala, 2002).
-    public enum Liveness: String, Sendable {
+    public enum Liveness: String, Sendable, Codable {
         /// The member answers probes.
         case alive
         /// The member has failed a probe, and becomes `dead` unless it refutes the suspicion.
@@ -274,7 +274,7 @@ public struct GrepvineMember: Hashable, Sendable {
     /// many requests to this member got no reply.
     package var isAvoided = false
     /// How far the member's wall clock is ahead of cluster time (negative if behind), with
-    /// millisecond resolution; nil if there is no recent reading.
+    /// microsecond resolution; nil if there is no recent reading.
     public var clockOffset: Duration?
     /// The range of protocol versions that the member supports.
     public var protocolVersions: ClosedRange<UInt16> = 1...1
@@ -296,18 +296,36 @@ public struct GrepvineMember: Hashable, Sendable {
         self.ownedPartitions = ownedPartitions
         self.recoveringPartitions = recoveringPartitions
     }
+
+    package var isValid: Bool {
+        min(roundTripTime ?? .zero, requestLatency ?? .zero) >= .zero
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case name, id
+        case liveness = "state"
+        case address, respPort, httpPort, zone, incarnation, bootEpoch
+        case ownedPartitions = "partitions"
+        case recoveringPartitions = "recovering"
+        case accusers = "suspectedBy"
+        case roundTripTime = "roundTripMicros"
+        case requestLatency = "callMicros"
+        case isAvoided = "avoided"
+        case clockOffset = "clockOffsetMillis"
+        case protocolVersions = "protocols"
+    }
 }
 
 /// The slot, partition and owners of a key, and how this node would route requests for it.
-package struct KeyPlacement: Hashable, Sendable {
+package struct KeyPlacement: Hashable, Sendable, Validated {
     package var key: Key
     package var slot: Slot
     package var partition: Partition
     package var epoch: UInt64
-    /// The key's owners in order of preference, with this node's view of their status.
-    package var owners: [MemberStatus]
     /// A human-readable description of how this node serves reads and writes of the key.
     package var route: String
+    /// The key's owners in order of preference, with this node's view of their status.
+    package var owners: [MemberStatus]
 
     package init(
         key: Key, slot: Slot, partition: Partition, epoch: UInt64, owners: [MemberStatus],
@@ -320,10 +338,12 @@ package struct KeyPlacement: Hashable, Sendable {
         self.owners = owners
         self.route = route
     }
+
+    package var isValid: Bool { (1...Key.maxLength).contains(key.bytes.count) }
 }
 
 /// The name, value and source of one setting of a running node.
-package struct SettingReport: Hashable, Sendable {
+package struct SettingReport: Hashable, Sendable, Codable {
     package var name: String
     package var value: String
     /// The source of the value: `default`, `file PATH`, `environment NAME`, `flag --name` or

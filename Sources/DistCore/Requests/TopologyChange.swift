@@ -1,6 +1,6 @@
 /// A change of the cluster's members or settings that an operator can request. A member is named
 /// by its node name, or by the name of its process if that runs several nodes.
-package enum TopologyChange: Hashable, Sendable {
+package enum TopologyChange: Hashable, Sendable, Codable {
     /// Admits the nodes that are waiting to join.
     case join
     /// Moves all partitions away from live members, and then stops them.

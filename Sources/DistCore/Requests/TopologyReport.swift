@@ -1,7 +1,7 @@
 /// One node's view of the members, the rebalance in progress and the nodes that wait to join.
-package struct TopologyReport: Hashable, Sendable {
+package struct TopologyReport: Hashable, Sendable, Validated {
     /// Whether a member can serve requests, as seen by the reporting node.
-    package enum Condition: String, Sendable {
+    package enum Condition: String, Sendable, Codable {
         case up, recovering
         /// The member is not connected, but gossip has not declared it dead yet.
         case unreachable
@@ -9,7 +9,7 @@ package struct TopologyReport: Hashable, Sendable {
     }
 
     /// What the topology does not record about a member.
-    package struct MemberState: Hashable, Sendable {
+    package struct MemberState: Hashable, Sendable, Codable {
         /// The member's current name, which may differ from the one that it joined with.
         package var name: String
         package var condition: Condition
@@ -25,9 +25,9 @@ package struct TopologyReport: Hashable, Sendable {
     }
 
     /// A live node that is not a member.
-    package struct WaitingNode: Hashable, Sendable {
+    package struct WaitingNode: Hashable, Sendable, Codable {
         /// What a node that is not a member waits for.
-        package enum Admission: String, Sendable {
+        package enum Admission: String, Sendable, Codable {
             /// The node has not asked to join: it is still starting, or wants to replace a member.
             case notRequested = "not-requested"
             /// The node will be admitted without any action by an operator.
@@ -65,4 +65,6 @@ package struct TopologyReport: Hashable, Sendable {
             "\(members.count) states for \(topology.members.count) members")
         (self.topology, self.members) = (topology, members)
     }
+
+    package var isValid: Bool { members.count == topology.members.count }
 }

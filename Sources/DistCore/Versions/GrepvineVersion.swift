@@ -71,7 +71,7 @@ extension Version {
 
 /// A hybrid logical clock timestamp: 48 bits of milliseconds since the Unix epoch and a 16-bit
 /// logical counter. The counter carries into the milliseconds instead of wrapping.
-package struct HybridTimestamp: RawRepresentable, Hashable, Comparable, Sendable {
+package struct HybridTimestamp: RawRepresentable, Hashable, Comparable, Sendable, Codable {
     package let rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineJSON
 import GrepvineQueries
 import GrepvineReplication
 import GrepvineReports
@@ -107,7 +108,8 @@ private struct ReportHandler: HTTPHandler {
         switch response {
         case .topologyReport(let report):
             call.respond(json: TopologyFormatter(report).json(listsOwners: listsOwners), &output)
-        case .explanation(let placement): call.respond(json: placement.json, &output)
+        case .explanation(let placement):
+            call.respond(json: JSONWriter.line(encoding: placement), &output)
         default: throw HTTPProblem(unexpected: response)
         }
     }

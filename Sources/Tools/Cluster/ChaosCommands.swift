@@ -84,7 +84,8 @@ extension Invocation {
     fileprivate func send(_ request: ChaosRequest) async throws -> ExitCode {
         let report = try await cluster.proxied.use { try await $0.chaos(request) }
         console.output.write(
-            values[.json] ? ChaosFormatter.json(report) : ChaosFormatter.table(report))
+            values[.json] ? JSONWriter.line(encoding: report) : ChaosFormatter.table(report)
+        )
         return .success
     }
 }
@@ -114,29 +115,5 @@ enum ChaosFormatter {
     private static func time(_ duration: Duration) -> String {
         let microseconds = duration.wholeNanoseconds / 1000
         return microseconds % 1000 == 0 ? "\(microseconds / 1000)ms" : "\(microseconds)us"
-    }
-
-    static func json(_ report: ChaosReport) -> String {
-        let counts = report.counts
-        return JSONWriter.line { json in
-            json.objects("rules", of: report.rules) { write($1, to: &$0) }
-            json.member("dropped", counts.dropped)
-            json.member("delayed", counts.delayed)
-            json.member("duplicated", counts.duplicated)
-            json.member("overflowed", counts.overflowed)
-            json.member("queuedBytes", counts.heldBytes)
-        }
-    }
-
-    private static func write(_ rule: ChaosRule, to json: inout JSONWriter) {
-        let faults = rule.faults
-        json.member("peer", rule.peer)
-        json.member("direction", "\(rule.directions)")
-        json.member("blocked", faults.isCut)
-        json.member("drop", "\(faults.drop)")
-        json.member("duplicate", "\(faults.duplicate)")
-        json.member("delayMicros", faults.delay.wholeNanoseconds / 1000)
-        json.member("jitterMicros", faults.jitter.wholeNanoseconds / 1000)
-        json.member("remainingMilliseconds", rule.remaining?.wholeMilliseconds)
     }
 }

@@ -18,7 +18,7 @@ extension Command {
         let color = console.usesColor(invocation.values[.color])
         console.output.write(
             invocation.values[.json]
-                ? MemberFormatter.json(members) + "\n"
+                ? JSONWriter.line(encoding: members)
                 : MemberFormatter.table(members, invocation.layout, color: color))
         return .success
     }
@@ -32,7 +32,8 @@ extension Command {
         }
         invocation.console.output.write(
             invocation.values[.json]
-                ? placement.json : KeyPlacementFormatter.text(placement, invocation.layout))
+                ? JSONWriter.line(encoding: placement)
+                : KeyPlacementFormatter.text(placement, invocation.layout))
         return .success
     }
 }
@@ -62,10 +63,6 @@ enum MemberFormatter {
             guard color else { return text }
             return "\u{1b}[\(colorCode(members[row].liveness))m\(text.dropLast())\u{1b}[0m\n"
         }
-    }
-
-    static func json(_ members: [MemberStatus]) -> String {
-        JSONWriter.text { json in json.objects(of: members) { $1.write(to: &$0) } }
     }
 
     /// Formats a duration in milliseconds with two decimals: `0.35ms`.

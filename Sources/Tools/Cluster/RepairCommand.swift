@@ -150,22 +150,8 @@ private struct RepairMonitor {
     private var json: String {
         JSONWriter.text { json in
             json.objects(of: nodes) { json, node in
-                let (member, report) = node
-                json.member("name", member.name)
-                json.member("partitions", report.partitions)
-                json.member("differing", report.differing)
-                json.member("dirty", report.dirty)
-                json.member("recovering", report.recovering)
-                json.member("unreachable", report.unreachable)
-                json.member("lastSyncMilliseconds", report.maxTimeSinceInSync?.wholeMilliseconds)
-                json.member("hints", report.hints)
-                json.member("running", report.running)
-                json.member("rounds", report.rounds)
-                json.member("exchanges", report.exchanges)
-                json.member("differences", report.differences)
-                json.member("repaired", report.applied)
-                json.member("sentBytes", report.sentBytes)
-                json.member("receivedBytes", report.receivedBytes)
+                json.member("name", node.member.name)
+                json.members(of: node.report)
             }
         }
     }

@@ -80,3 +80,9 @@ package enum KeyringEnvelope {
         return writer.bytes
     }
 }
+
+extension KeyringRequest: Validated {
+    package var isValid: Bool {
+        if case .change(let bytes) = self { bytes.count <= KeyringEnvelope.maxSize } else { true }
+    }
+}

@@ -100,7 +100,8 @@ extension Invocation {
 
     fileprivate func print(_ report: KeyringReport) -> ExitCode {
         console.output.write(
-            values[.json] ? KeyringFormatter.json(report) : KeyringFormatter.table(report))
+            values[.json]
+                ? JSONWriter.line(encoding: report) : KeyringFormatter.table(report))
         return report.nodes.allSatisfy { $0.state == .current } ? .success : .partial
     }
 }
@@ -121,26 +122,5 @@ enum KeyringFormatter {
 
     private static func keys(_ ring: KeyringMetadata) -> String {
         ring.keys.map { $0 == ring.primary ? "*\($0)" : "\($0)" }.joined(separator: " ")
-    }
-
-    static func json(_ report: KeyringReport) -> String {
-        JSONWriter.line { json in
-            write(report.ring, to: &json)
-            json.objects("nodes", of: report.nodes) { json, node in
-                json.member("name", node.name)
-                json.member("id", "\(node.id)")
-                json.member("state", node.state.rawValue)
-                write(node.ring, to: &json)
-            }
-        }
-    }
-
-    private static func write(_ ring: KeyringMetadata?, to json: inout JSONWriter) {
-        guard let ring else { return json.null("keyring") }
-        json.object("keyring") { json in
-            json.member("version", ring.version.number)
-            json.member("primary", "\(ring.primary)")
-            json.member("keys", ring.keys.map { "\($0)" })
-        }
     }
 }

@@ -4,10 +4,15 @@ import Testing
 
 @Suite("Fields that a later release appends")
 struct AppendedFieldTests {
-    /// Appends a nested value to the array that starts at `offset` and ends with the message.
+    /// Appends a nested value to the array or map that starts at `offset` and ends the message.
     ///
     /// - Parameter fields: The array is first filled up to this length with nil.
     private func extended(_ message: [UInt8], at offset: Int = 0, fields: Int = 0) -> [UInt8] {
+        if message[offset] & 0xf0 == 0x80 {
+            var bytes = message
+            bytes.replaceSubrange(offset...offset, with: [0xde, 0, message[offset] - 0x80 + 1])
+            return bytes + [0xa1, 0x78, 0x92, 0x01, 0x90]
+        }
         let isLong = message[offset] == 0xdc
         let count = Int(isLong ? message[offset + 2] : message[offset] - 0x90)
         var bytes = message
@@ -33,7 +38,6 @@ struct AppendedFieldTests {
             var expected: [UInt8]? = message
             switch response {
             case .entry(nil), .tracked(nil), .members, .settings, .prefixRule, .stopCheck: continue
-            case .health(let health) where health.activity == nil: continue
             case .ingested(let result) where result.failure == nil: continue
             case .topology: expected = nil
             default: break
@@ -57,13 +61,13 @@ struct AppendedFieldTests {
         var query = GrepQuery("x")
         query.consistency = .quorum
         let known = Array(Request.grep(query).encoded().dropFirst(2))
-        let message = Request.job(.create(.grep(GrepJob(query, .delete)), id: "j")).encoded()
-        #expect(MessageKind.request.reencoded(message) == message)
+        let message = JobSpecification.grep(GrepJob(query, .delete)).encoded()
+        _ = try message.withUnsafeBytes { try JobSpecification(decoding: $0) }
         let found = message.indices.first { message[$0...].starts(with: known) }
         let start = try #require(found)
         var longer = message
         longer.replaceSubrange(start..<start + known.count, with: extended(known))
-        #expect(MessageKind.request.reencoded(longer) == nil)
+        #expect(longer.withUnsafeBytes { try? JobSpecification(decoding: $0) } == nil)
     }
 
     @Test("reading continues after the skipped fields of a nested array")

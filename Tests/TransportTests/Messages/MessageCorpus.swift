@@ -78,6 +78,11 @@ enum MessageCorpus {
         .job(.create(jobs[0].specification, id: nil)), .job(.list), .job(.show("j")),
         .job(.create(jobs[1].specification, id: "j", restarts: true)), .job(.cancel("j")),
         .job(.claim("j", worker: "w")), .job(.report(lease, progress, .complete)), .job(.cutoff),
+        .topologyChange(.rule(prefix: [], nil)),
+        .topologyChange(.rule(prefix: [255], PrefixRule())),
+        .access(.list), .access(.setUser(name: "ann", rules: ["on"], mustBeNew: true)),
+        .access(.createToken(rules: [], lifetime: .seconds(9), comment: "c")),
+        .access(.deleteUsers(["ann"])), .access(.revokeToken(id: "t")),
         .chaos(.show), .chaos(.heal(peer: nil)), .chaos(.heal(peer: "n2")),
         .chaos(.set(.none, peer: nil, .incoming, duration: nil)),
         .chaos(.set(faults, peer: "n2", .both, duration: .milliseconds(1500))),
@@ -190,7 +195,7 @@ enum MessageCorpus {
             .topologyReport(topologyReport), .stopCheck(reasons: []), .stopCheck(reasons: ["no"]),
             .ingested(IngestResult(stored: 2, rejected: 1, errors: [ingestError])),
             .job(JobReport(jobs: jobs, lease: lease, time: WallTime(milliseconds: 6))),
-            .chaos(ChaosReport()), .chaos(chaos),
+            .chaos(ChaosReport()), .chaos(chaos), .access(AccessReport()),
             .settings([SettingReport(name: "replicas", value: "3", origin: "flag --replicas")]),
         ] + failures.map(Response.failure)
 

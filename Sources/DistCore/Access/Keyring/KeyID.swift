@@ -1,5 +1,5 @@
 /// Identifies a gossip encryption key without revealing it: the first four bytes of the key's hash.
-package struct KeyID: Hashable, Comparable, Sendable {
+package struct KeyID: Hashable, Comparable, Sendable, Codable {
     package let rawValue: UInt32
 
     package init(rawValue: UInt32) { self.rawValue = rawValue }

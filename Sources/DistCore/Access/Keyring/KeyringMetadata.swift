@@ -128,3 +128,22 @@ extension KeyringMetadata {
         other.contains(primary) ? primary : keys.last { other.contains($0) }
     }
 }
+
+extension KeyringMetadata: Codable {
+    /// The encoded form, from which the tag of the version follows.
+    private struct Fields: Codable {
+        let version: UInt64
+        let primary: KeyID
+        let keys: [KeyID]
+    }
+
+    package init(from decoder: any Decoder) throws {
+        self = try decoder.decode(Fields.self) {
+            Self(number: $0.version, keys: $0.keys, primary: $0.primary)
+        }
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        try Fields(version: version.number, primary: primary, keys: keys).encode(to: encoder)
+    }
+}

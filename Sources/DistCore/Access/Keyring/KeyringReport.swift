@@ -1,5 +1,5 @@
 /// A client request to list or change the cluster's gossip keys.
-package enum KeyringRequest: Hashable, Sendable {
+package enum KeyringRequest: Hashable, Sendable, Codable {
     /// Lists the keys that each node holds.
     case list
     /// Applies a `KeyringChange`, encrypted with a key that the cluster already holds. This
@@ -8,9 +8,9 @@ package enum KeyringRequest: Hashable, Sendable {
 }
 
 /// The keyring of every node, as collected by the node that handled the request.
-package struct KeyringReport: Hashable, Sendable {
+package struct KeyringReport: Hashable, Sendable, Codable {
     /// How a node's keyring compares with that of the reporting node.
-    package enum SyncState: String, CaseIterable, Sendable {
+    package enum SyncState: String, CaseIterable, Sendable, Codable {
         case current
         /// The node replied with a different version and is offered the newer one.
         case behind
@@ -25,7 +25,7 @@ package struct KeyringReport: Hashable, Sendable {
     }
 
     /// The keyring status of one node.
-    package struct NodeStatus: Hashable, Sendable {
+    package struct NodeStatus: Hashable, Sendable, Codable {
         package var id: NodeID
         package var name: String
         package var state: SyncState
@@ -38,6 +38,11 @@ package struct KeyringReport: Hashable, Sendable {
             self.state = state
             self.ring = ring
         }
+
+        private enum CodingKeys: String, CodingKey {
+            case name, id, state
+            case ring = "keyring"
+        }
     }
 
     /// The keyring of the reporting node.
@@ -48,5 +53,10 @@ package struct KeyringReport: Hashable, Sendable {
     package init(ring: KeyringMetadata, nodes: [NodeStatus]) {
         self.ring = ring
         self.nodes = nodes
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case ring = "keyring"
+        case nodes
     }
 }

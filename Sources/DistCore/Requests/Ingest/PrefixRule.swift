@@ -46,7 +46,13 @@ package struct PrefixRule: Hashable, Sendable {
 
 /// The form in which `ClusterSettings.rules` stores a rule: the lifetime, a newline, and the schema
 /// or `any`. An inherited property is empty.
-extension PrefixRule {
+extension PrefixRule: Codable {
+    package init(from decoder: any Decoder) throws {
+        self = try decoder.decode(String.self, Self.init(encoded:))
+    }
+
+    package func encode(to encoder: any Encoder) throws { try encoded.encode(to: encoder) }
+
     package var encoded: String {
         let schema =
             switch validation {

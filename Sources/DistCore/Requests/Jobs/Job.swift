@@ -9,7 +9,7 @@ package struct Job: Hashable, Sendable {
     }
 
     /// The effect of a worker's report on its lease.
-    package enum Transition: UInt8, Sendable {
+    package enum Transition: UInt8, Sendable, Codable {
         /// Renews the lease.
         case checkpoint
         /// Marks the part as done.

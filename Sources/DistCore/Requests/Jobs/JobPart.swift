@@ -32,7 +32,7 @@ package struct JobPart: Hashable, Sendable {
 
 /// Numbers of documents, of one part or of a whole job. A compaction counts the tombstones that
 /// remain as `skipped`, and the nodes on which values may remain as `rejected`.
-package struct JobCounts: Hashable, Sendable {
+package struct JobCounts: Hashable, Sendable, Codable {
     /// Documents that were deleted, expired or stored.
     package var applied: Int
     /// Matching documents that were left alone, because they had changed since the search.
@@ -67,13 +67,16 @@ package struct JobCounts: Hashable, Sendable {
 }
 
 /// The errors with one code that one worker has reported.
-package struct JobError: Hashable, Sendable {
+package struct JobError: Hashable, Sendable, Codable {
     /// The name of the node or importer. `Job` fills it in from the lease.
     package var worker: String
     package var code: String
+    package var count: Int
     /// The message of the latest of these errors.
     package var message: String
-    package var count: Int
+
+    /// The limit on the errors in a request or record.
+    package static let maxDecodedCount = 1024
 
     package init(worker: String = "", code: String, message: String, count: Int = 1) {
         (self.worker, self.code, self.message, self.count) = (worker, code, message, count)
@@ -81,7 +84,7 @@ package struct JobError: Hashable, Sendable {
 }
 
 /// A worker's claim on one part of a job.
-package struct JobLease: Hashable, Sendable {
+package struct JobLease: Hashable, Sendable, Codable {
     package var job: String
     /// The index in `Job.parts`.
     package var part: Int
@@ -93,7 +96,7 @@ package struct JobLease: Hashable, Sendable {
 }
 
 /// A worker's report on the part that it has claimed.
-package struct JobProgress: Hashable, Sendable {
+package struct JobProgress: Hashable, Sendable, Validated {
     /// The position before which all work is done; nil leaves the stored one.
     package var cursor: Int?
     /// The totals of the part, including those that it had when it was claimed.
@@ -104,4 +107,6 @@ package struct JobProgress: Hashable, Sendable {
     package init(cursor: Int? = nil, counts: JobCounts, errors: [JobError] = []) {
         (self.cursor, self.counts, self.errors) = (cursor, counts, errors)
     }
+
+    package var isValid: Bool { errors.count <= JobError.maxDecodedCount }
 }

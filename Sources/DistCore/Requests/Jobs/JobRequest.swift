@@ -1,6 +1,6 @@
 /// A request about jobs. Each one may be repeated after a lost reply, except a creation without an
 /// ID. Callers reach only their own jobs, unless they are administrators.
-package enum JobRequest: Hashable, Sendable {
+package enum JobRequest: Hashable, Sendable, Codable {
     /// Creates a job, or returns the one that has this ID and the same work. With `restarts`, a
     /// finished import of that ID is replaced by a new one.
     case create(JobSpecification, id: String?, restarts: Bool = false)
@@ -23,7 +23,7 @@ package enum JobRequest: Hashable, Sendable {
 }
 
 /// The response to a `JobRequest`.
-package struct JobReport: Hashable, Sendable {
+package struct JobReport: Hashable, Sendable, Codable {
     /// The listed jobs, or the one job that the request named, after the request's change.
     package var jobs: [Job]
     /// The lease that the worker holds after a claim or a checkpoint; nil if no part is available,

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 
-/// The wire encoding of batches of documents and of their results.
+/// The wire encoding of batches of documents and of their results. The system record of an
+/// idempotent request stores a result, so its format must stay readable.
 extension MsgpackWriter {
     mutating func write(_ batch: IngestBatch) {
         writeArray(count: 9)

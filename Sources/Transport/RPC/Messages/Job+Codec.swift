@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// The encoding of a job, in its system record and in responses.
-extension Job {
+extension Job: StoredCodec {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
         writer.write(self)
@@ -13,7 +13,7 @@ extension Job {
     }
 }
 
-extension JobSpecification {
+extension JobSpecification: StoredCodec {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
         writer.write(self)
@@ -100,7 +100,7 @@ extension MsgpackWriter {
         }
     }
 
-    mutating func write(_ counts: JobCounts) {
+    private mutating func write(_ counts: JobCounts) {
         writeArray(count: 6)
         for count in [
             counts.applied, counts.skipped, counts.rejected, counts.lines, counts.unreadable,
@@ -110,7 +110,7 @@ extension MsgpackWriter {
         }
     }
 
-    mutating func write(_ errors: [JobError]) {
+    private mutating func write(_ errors: [JobError]) {
         writeArray(count: errors.count)
         for error in errors {
             writeArray(count: 4)
@@ -191,7 +191,7 @@ extension MsgpackReader {
         }
     }
 
-    mutating func readJobCounts() throws(MsgpackError) -> JobCounts {
+    private mutating func readJobCounts() throws(MsgpackError) -> JobCounts {
         // The jobs in a data directory of 0.1.0 lack the last count.
         let length = try readArrayCount()
         guard length == 5 || length == 6 else { throw .invalid("an array of 6 elements") }
@@ -201,14 +201,16 @@ extension MsgpackReader {
             untested: length == 6 ? try readCount() : 0)
     }
 
-    mutating func readJobErrors() throws(MsgpackError) -> [JobError] {
+    private mutating func readJobErrors() throws(MsgpackError) -> [JobError] {
         let errors = try readList { (reader) throws(MsgpackError) in
             try reader.enterArray(exactly: 4)
             return JobError(
                 worker: try reader.readString(), code: try reader.readString(),
                 message: try reader.readString(), count: try reader.readCount())
         }
-        guard errors.count <= 1024 else { throw .invalid("at most 1024 errors") }
+        guard errors.count <= JobError.maxDecodedCount else {
+            throw .invalid("at most \(JobError.maxDecodedCount) errors")
+        }
         return errors
     }
 

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// Encodes the field types shared by RPC messages. Every message is a msgpack array.
+/// Encodes the field types shared by hand-written codecs, whose messages are msgpack arrays.
 /// An absent optional field is nil, and a pair is a two-element array.
 extension MsgpackWriter {
     package mutating func write(_ id: NodeID) { writePair(id.high, id.low) }

@@ -115,34 +115,18 @@ extension Request {
         case .settings: writer.begin(.settings)
         case .flush: writer.begin(.flush)
         case .health: writer.begin(.condition)
-        case .keyring(let request):
-            writer.begin(.keyring)
-            writer.write(request)
-        case .repair(let request):
-            writer.begin(.repair)
-            writer.write(request)
-        case .chaos(let request):
-            writer.begin(.chaos)
-            writer.write(request)
-        case .job(let request):
-            writer.begin(.job)
-            writer.write(request)
-        case .topologyChange(let change):
-            writer.begin(.topologyChange)
-            writer.write(change)
-        case .topologyReport(let change):
-            writer.begin(.topologyReport)
-            if let change { writer.write(change) } else { writer.writeNil() }
-        case .access(let request):
-            writer.begin(.access)
-            writer.write(request)
+        case .keyring(let request): writer.write(.keyring, request)
+        case .repair(let request): writer.write(.repair, request)
+        case .chaos(let request): writer.write(.chaos, request)
+        case .job(let request): writer.write(.job, request)
+        case .topologyChange(let change): writer.write(.topologyChange, change)
+        case .topologyReport(let change): writer.write(.topologyReport, change)
+        case .access(let request): writer.write(.access, request)
         case .systemRecord: preconditionFailure("a request for a system record is never sent")
         case .ingest(let batch):
             writer.begin(.ingest)
             writer.write(batch)
-        case .stopCheck(let names):
-            writer.begin(.stopCheck)
-            writer.write(strings: names)
+        case .stopCheck(let names): writer.write(.stopCheck, names)
         }
     }
 
@@ -201,17 +185,15 @@ extension Request {
         case .settings: self = .settings
         case .flush: self = .flush
         case .condition: self = .health
-        case .keyring: self = .keyring(try reader.readKeyringRequest())
-        case .repair: self = .repair(try reader.readRepairRequest())
-        case .chaos: self = .chaos(try reader.readChaosRequest())
-        case .job: self = .job(try reader.readJobRequest())
-        case .topologyChange: self = .topologyChange(try reader.readTopologyChange())
-        case .topologyReport:
-            self = .topologyReport(
-                after: try reader.readNilIfPresent() ? nil : try reader.readTopologyChange())
+        case .keyring: self = .keyring(try reader.decode())
+        case .repair: self = .repair(try reader.decode())
+        case .chaos: self = .chaos(try reader.decode(skipsUnknownFields: false))
+        case .job: self = .job(try reader.decode(skipsUnknownFields: false))
+        case .topologyChange: self = .topologyChange(try reader.decode())
+        case .topologyReport: self = .topologyReport(after: try reader.decode())
         case .ingest: self = .ingest(try reader.readIngestBatch())
-        case .access: self = .access(try reader.readAccessRequest())
-        case .stopCheck: self = .stopCheck(try reader.readStrings())
+        case .access: self = .access(try reader.decode())
+        case .stopCheck: self = .stopCheck(try reader.decode())
         }
         for _ in opcode.elementCount..<count { try reader.skip() }
     }
@@ -228,6 +210,11 @@ extension Request {
 }
 
 extension MsgpackWriter {
+    fileprivate mutating func write(_ opcode: Request.Opcode, _ message: (any Encodable)?) {
+        begin(opcode)
+        encode(message)
+    }
+
     fileprivate mutating func begin(_ opcode: Request.Opcode) {
         writeArray(count: opcode.elementCount)
         write(UInt64(opcode.rawValue))

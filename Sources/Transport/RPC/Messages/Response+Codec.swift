@@ -62,53 +62,25 @@ extension Response {
         case .changes(let batch):
             writer.begin(.changes)
             writer.write(batch)
-        case .statistics(let statistics):
-            writer.begin(.statistics)
-            writer.write(statistics)
+        case .statistics(let statistics): writer.write(.statistics, statistics)
         case .topology(let topology):
             writer.begin(.topology)
             writer.write(topology)
-        case .members(let members):
-            writer.begin(.members)
-            writer.writeArray(count: members.count)
-            for member in members { writer.write(member) }
-        case .prefixRule(let rule):
-            writer.begin(.prefixRule)
-            writer.write(rule.encoded)
-        case .explanation(let explanation):
-            writer.begin(.explanation)
-            writer.write(explanation)
-        case .settings(let settings):
-            writer.begin(.settings)
-            writer.writeArray(count: settings.count)
-            for setting in settings { writer.write(setting) }
-        case .keyring(let report):
-            writer.begin(.keyring)
-            writer.write(report)
-        case .repair(let report):
-            writer.begin(.repair)
-            writer.write(report)
-        case .chaos(let report):
-            writer.begin(.chaos)
-            writer.write(report)
-        case .health(let condition):
-            writer.begin(.condition)
-            writer.write(condition)
-        case .job(let report):
-            writer.begin(.job)
-            writer.write(report)
-        case .topologyReport(let report):
-            writer.begin(.topologyReport)
-            writer.write(report)
+        case .members(let members): writer.write(.members, members)
+        case .prefixRule(let rule): writer.write(.prefixRule, rule)
+        case .explanation(let explanation): writer.write(.explanation, explanation)
+        case .settings(let settings): writer.write(.settings, settings)
+        case .keyring(let report): writer.write(.keyring, report)
+        case .repair(let report): writer.write(.repair, report)
+        case .chaos(let report): writer.write(.chaos, report)
+        case .health(let condition): writer.write(.condition, condition)
+        case .job(let report): writer.write(.job, report)
+        case .topologyReport(let report): writer.write(.topologyReport, report)
         case .ingested(let result):
             writer.begin(.ingested)
             writer.write(result)
-        case .stopCheck(let reasons):
-            writer.begin(.stopCheck)
-            writer.write(strings: reasons)
-        case .access(let report):
-            writer.begin(.access)
-            writer.write(report)
+        case .stopCheck(let reasons): writer.write(.stopCheck, reasons)
+        case .access(let report): writer.write(.access, report)
         case .failure(let failure):
             writer.begin(.failure)
             writer.write(failure)
@@ -138,39 +110,32 @@ extension Response {
             self = .atomic(try reader.readCommandReply(), try reader.readVersion())
         case .hits: self = .hits(try reader.readGrepBatch())
         case .changes: self = .changes(try reader.readChangeBatch())
-        case .statistics: self = .statistics(try reader.readPrefixStatistics())
+        case .statistics: self = .statistics(try reader.decode())
         case .topology: self = .topology(try reader.readTopology())
-        case .members:
-            self = .members(
-                try reader.readList { (reader) throws(MsgpackError) in
-                    try reader.readMemberStatus()
-                })
-        case .prefixRule:
-            guard let rule = PrefixRule(encoded: try reader.readString()) else {
-                throw .invalid("a prefix rule")
-            }
-            self = .prefixRule(rule)
-        case .explanation: self = .explanation(try reader.readExplanation())
-        case .settings:
-            self = .settings(
-                try reader.readList { (reader) throws(MsgpackError) in
-                    try reader.readSettingValue()
-                })
-        case .keyring: self = .keyring(try reader.readKeyringReport())
-        case .repair: self = .repair(try reader.readRepairReport())
-        case .chaos: self = .chaos(try reader.readChaosReport())
-        case .condition: self = .health(try reader.readNodeCondition())
-        case .job: self = .job(try reader.readJobReport())
-        case .topologyReport: self = .topologyReport(try reader.readTopologyReport())
+        case .members: self = .members(try reader.decode())
+        case .prefixRule: self = .prefixRule(try reader.decode())
+        case .explanation: self = .explanation(try reader.decode())
+        case .settings: self = .settings(try reader.decode())
+        case .keyring: self = .keyring(try reader.decode())
+        case .repair: self = .repair(try reader.decode())
+        case .chaos: self = .chaos(try reader.decode())
+        case .condition: self = .health(try reader.decode())
+        case .job: self = .job(try reader.decode())
+        case .topologyReport: self = .topologyReport(try reader.decode())
         case .ingested: self = .ingested(try reader.readIngestResult())
-        case .stopCheck: self = .stopCheck(reasons: try reader.readStrings())
-        case .access: self = .access(try reader.readAccessReport())
+        case .stopCheck: self = .stopCheck(reasons: try reader.decode())
+        case .access: self = .access(try reader.decode())
         case .failure: self = .failure(try reader.readFailure())
         }
     }
 }
 
 extension MsgpackWriter {
+    fileprivate mutating func write(_ tag: Response.Tag, _ message: (any Encodable)?) {
+        begin(tag)
+        encode(message)
+    }
+
     fileprivate mutating func begin(_ tag: Response.Tag) {
         writeArray(count: 2)
         write(UInt64(tag.rawValue))

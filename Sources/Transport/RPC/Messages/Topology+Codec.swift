@@ -1,5 +1,18 @@
 package import GrepvineDistCore
 
+extension Topology: StoredCodec {
+    func encoded() -> [UInt8] {
+        var writer = MsgpackWriter()
+        writer.write(self)
+        return writer.bytes
+    }
+
+    init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
+        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in try reader.readTopology()
+        }
+    }
+}
+
 extension MsgpackWriter {
     package mutating func write(_ topology: Topology) {
         writeArray(count: 10)
