@@ -45,7 +45,7 @@ extension Client {
     /// - Parameters:
     ///   - address: The RPC address of the node to query, or nil for any node.
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
-    /// - Returns: The members that the node knows, with their states.
+    /// - Returns: The members that the node knows, with their states, sorted by name.
     /// - Throws: `unreachable` if the node cannot be reached, or `timedOut`.
     public func members(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil

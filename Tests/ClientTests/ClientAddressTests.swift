@@ -25,9 +25,17 @@ struct ClientAddressTests {
             let members = try await client.topology().members.sorted { $0.name < $1.name }
             #expect(members.map(\.address) == [first.address, advertised])
             #expect(members.map(\.process) == ["p1", "p2"])
-            let statuses = try await client.members().sorted { $0.name < $1.name }
+            let statuses = try await client.members()
             #expect(statuses.map(\.address) == [first.address, advertised])
             #expect(statuses.map(\.respPort) == [first.respPort, 2])
+        }
+    }
+
+    @Test("a node lists the members by name")
+    func order() async throws {
+        try await withTestCluster(nodes: 4) { cluster in
+            let names = try await cluster.client.members().map(\.name)
+            #expect(names == ["node-0", "node-1", "node-2", "node-3"])
         }
     }
 

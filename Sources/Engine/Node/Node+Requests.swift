@@ -160,7 +160,7 @@ extension Node {
         case .statistics(let query):
             guard requireTopology(id) else { return }
             keyspaceQueries.beginStatistics(query, id, deadline: deadline, &context, replica)
-        case .members: context.reply(.members(members()), to: id)
+        case .members: context.reply(.members(members().sorted { $0.name < $1.name }), to: id)
         case .explain(let key):
             context.reply(context.placement(of: key, replica) ?? .failure(notReadyFailure), to: id)
         case .prefixRule(let key):
