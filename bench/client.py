@@ -64,7 +64,7 @@ def measure(cases, test, options):
         for calls in options.calls:
             for name, (cluster, mode) in list(cases.items())[::-1 if number % 2 else 1]:
                 result = bench(cluster, test, mode, calls, "--skip-load", "--seed", number + 1)
-                samples[calls][name].append(result["p95Nanoseconds"] / 1000)
+                samples[calls][name].append(result["p95_nanoseconds"] / 1000)
     return {calls: {name: statistics.median(values) for name, values in row.items()}
             for calls, row in samples.items()}
 

@@ -66,7 +66,7 @@ def measure(options, *_):
         with Cluster("--fsync", "off", "--hints-memory", "1m", persistent=True) as cluster:
             run_round(options, cluster, samples)
     for names, results in samples.items():
-        tails = [(each["p99Nanoseconds"], each["p999Nanoseconds"]) for each in results]
+        tails = [(each["p99_nanoseconds"], each["p999_nanoseconds"]) for each in results]
         rows.append([*names, *(f"{tail / 1e6:.2f}" for tail in comparison.medians(tails)),
                      sum(each["errors"] for each in results)])
     comparison.print_table(

@@ -154,21 +154,21 @@ extension ClusterHealth.MemberHealth {
         json.member("address", "\(member.address)")
         json.member("problem", problem)
         json.member("recovering", member.recoveringPartitions)
-        json.member("settingsVersion", settings.settingsVersion.map { Int(clamping: $0) })
+        json.member("settings_version", settings.settingsVersion.map { Int(clamping: $0) })
         if let health {
             json.member("keys", health.keys)
             json.member("memory", health.memory)
-            json.member("memoryLimit", health.memoryLimit)
-            json.member("storedBytes", health.storedBytes)
-            json.member("originalBytes", health.originalBytes)
-            json.object("memoryUse") { json in
+            json.member("memory_limit", health.memoryLimit)
+            json.member("stored_bytes", health.storedBytes)
+            json.member("original_bytes", health.originalBytes)
+            json.object("memory_use") { json in
                 for use in health.memoryUses { json.member(use.name, use.bytes) }
             }
         }
         if let activity = health?.activity { json.member("activity", encoding: activity) }
         if let repair {
             json.member("hints", repair.hints)
-            json.member("lastSyncMilliseconds", repair.maxTimeSinceInSync?.wholeMilliseconds)
+            json.member("last_sync_milliseconds", repair.maxTimeSinceInSync?.wholeMilliseconds)
         }
     }
 }

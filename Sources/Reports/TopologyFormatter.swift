@@ -51,11 +51,11 @@ package struct TopologyFormatter {
             json.member("epoch", topology.epoch)
             json.member("replicas", topology.replicas)
             json.member("moving", topology.plan != nil)
-            json.member("rollingBack", topology.plan?.isRollback ?? false)
-            json.member("totalMoves", topology.plan?.moveCount ?? 0)
-            json.member("remainingMoves", topology.remainingMoves)
-            json.member("jointMoves", topology.rebalance.moves.count)
-            json.member("remainingBytes", remainingBytes)
+            json.member("rolling_back", topology.plan?.isRollback ?? false)
+            json.member("total_moves", topology.plan?.moveCount ?? 0)
+            json.member("remaining_moves", topology.remainingMoves)
+            json.member("joint_moves", topology.rebalance.moves.count)
+            json.member("remaining_bytes", remainingBytes)
             json.member("obstacles", report.obstacles)
             json.objects("members", of: rows) { Self.write($1, to: &$0) }
             json.member("waiting", encoding: report.waiting)
@@ -99,8 +99,8 @@ package struct TopologyFormatter {
         json.member("council", row.isInCouncil)
         json.member("weight", row.member.weight)
         json.member("partitions", row.current)
-        json.member("targetPartitions", row.target)
-        json.member("dataBytes", row.state.dataBytes)
-        json.member("receivedBytes", row.state.receivedBytes)
+        json.member("target_partitions", row.target)
+        json.member("data_bytes", row.state.dataBytes)
+        json.member("received_bytes", row.state.receivedBytes)
     }
 }

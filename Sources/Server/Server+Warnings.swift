@@ -13,7 +13,7 @@ extension Server {
                 LogEvent(
                     .warning, "name-changed",
                     [
-                        "name": .text(configuration.node.name), "persisted-name": .text(known),
+                        "name": .text(configuration.node.name), "persisted_name": .text(known),
                         "hint": .text(
                             "the data directory belongs to member \(known), so this node"
                                 + " runs as that member; if that is wrong, stop it and use"

@@ -47,7 +47,7 @@ extension ClusterTests {
                     #expect(try await Self.tool("rule delete logs/", at: 1, cluster).code == code)
                 }
                 let list = try await Self.tool("rule list --json", at: 0, cluster).output
-                let rule = #"{"prefix":"logs/a","ttl":"1h","schema":null,"anyValue":false}"#
+                let rule = #"{"prefix":"logs/a","ttl":"1h","schema":null,"any_value":false}"#
                 #expect(list == "{\"rules\":[\(rule)]}\n")
             }
         }

@@ -90,7 +90,7 @@ extension ClusterTests {
                 try await cluster.restart(2)
                 let tool = try await Self.awaitSync(cluster, "--json")
                 #expect(tool.code == 0, "\(tool.output)")
-                #expect(tool.output.contains("\"inSync\":true"))
+                #expect(tool.output.contains("\"in_sync\":true"))
                 let late = try cluster.redis(2)
                 try #require(try late.call("CONSISTENCY", "ONE") == .ok)
                 for key in 0..<500 {

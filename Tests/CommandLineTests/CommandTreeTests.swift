@@ -140,8 +140,8 @@ struct CommandTreeTests {
         #expect(
             await ToolRun(["version", "--json"]).output
                 == #"{"version":"\#(ServerVersion.version)","commit":"\#(commit)","#
-                + #""protocolVersions":[8],"diskFormats":["GRVSTAT2","GRVRECS2","#
-                + #""GRVMARK1","GRVNEWF1","GRVKEYS1"],"backupFormats":["grepvine-backup 1"]}"#
+                + #""protocol_versions":[8],"disk_formats":["GRVSTAT2","GRVRECS2","#
+                + #""GRVMARK1","GRVNEWF1","GRVKEYS1"],"backup_formats":["grepvine-backup 1"]}"#
                 + "\n")
     }
 

@@ -45,10 +45,10 @@ struct OutputFormatTests {
         #expect(
             JSONWriter.line(encoding: [member])
                 == #"[{"name":"n\"1","id":"ab000000000000000000000000000001","state":"suspect","#
-                + #""address":"[::1]:1","respPort":0,"httpPort":3,"zone":"","incarnation":2,"#
-                + #""bootEpoch":4,"partitions":5,"recovering":6,"suspectedBy":3,"#
-                + #""roundTripMicros":1056,"callMicros":null,"avoided":false,"#
-                + #""clockOffsetMillis":-3600040,"protocols":[1,2]}]"# + "\n")
+                + #""address":"[::1]:1","resp_port":0,"http_port":3,"zone":"","incarnation":2,"#
+                + #""boot_epoch":4,"partitions":5,"recovering":6,"suspected_by":3,"#
+                + #""round_trip_micros":1056,"call_micros":null,"avoided":false,"#
+                + #""clock_offset_millis":-3600040,"protocols":[1,2]}]"# + "\n")
     }
 
     @Test("a key's placement shows its slot, partition, route and owners")
@@ -73,7 +73,7 @@ struct OutputFormatTests {
         #expect(
             String(decoding: EntryFormatter.json(entry, of: "k"), as: UTF8.self)
                 == #"{"key":{"text":"k"},"value":{"bytes":"/w=="},"type":"bytes","#
-                + #""version":"\#(Version.zero)","expiry":null,"mayBeStale":true}"# + "\n")
+                + #""version":"\#(Version.zero)","expiry":null,"may_be_stale":true}"# + "\n")
         #expect(EntryFormatter.seconds(.milliseconds(61_005)) == "61.005")
     }
 

@@ -71,7 +71,7 @@ struct StatusTests {
         }
         let hasTable = health.text().contains("stored  original\nn1 ")
         #expect(hasTable == (original > 1024))
-        #expect(health.json.contains(#""storedBytes":1024,"originalBytes":\#(original),"#))
+        #expect(health.json.contains(#""stored_bytes":1024,"original_bytes":\#(original),"#))
     }
 
     @Test("the table of memory has all totals, and the parts that are in use")
@@ -83,7 +83,7 @@ struct StatusTests {
             ]
         }
         #expect(health.text().contains("\nmemory  clients  hints  clients.feeds\nn1      2.0 MiB"))
-        #expect(health.json.contains(#""memoryUse":{"clients":2097152,"hints":0,"#))
+        #expect(health.json.contains(#""memory_use":{"clients":2097152,"hints":0,"#))
     }
 
     @Test("a certificate is a warning in its last 30 days, and a problem once it has expired")

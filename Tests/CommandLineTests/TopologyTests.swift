@@ -67,7 +67,7 @@ struct TopologyTests {
         #expect(lines.contains("n4 joining up h4:1 - no 100 256 8.3% 768 25.0% 2.0 KiB"))
         #expect(lines.last == "n5 at h5:1: why")
         #expect(formatter.previewText().contains("512 moves, which copy about 2.0 MiB"))
-        #expect(formatter.json.contains(#""partitions":256,"targetPartitions":768"#))
+        #expect(formatter.json.contains(#""partitions":256,"target_partitions":768"#))
         #expect(TopologyFormatter(Self.report(Self.three)).json.contains(#""moving":false"#))
     }
 

@@ -170,7 +170,7 @@ def test_divergence_ends_within_one_repair_interval(cluster):
 def test_idle_cluster_does_not_change(cluster):
     def state():
         members = re.findall(
-            r'"name":"(\w+)".*?"incarnation":(\d+),"bootEpoch":(\d+)',
+            r'"name":"(\w+)".*?"incarnation":(\d+),"boot_epoch":(\d+)',
             cluster.require("members", "--json"))
         assert len(members) == 3
         return {"members": members} | {

@@ -40,7 +40,7 @@ export class Rates {
     for (const { name: member, activity } of members) {
       const before = this.previous.get(member);
       // The uptime is the member's own clock for its counters, and falls when it restarts.
-      const seconds = (activity?.uptimeMilliseconds - before?.uptimeMilliseconds) / 1000;
+      const seconds = (activity?.uptime_milliseconds - before?.uptime_milliseconds) / 1000;
       if (!(seconds > 0)) continue;
       this.current.set(member, Object.fromEntries(Object.keys(counters).map((name) =>
         [name, Math.max(0, activity[name] - before[name]) / seconds])));
@@ -61,12 +61,12 @@ export class Rates {
       chart(this.samples, name));
     const latest = this.current.size > 0 && this.samples.at(-1);
     const reporting = members.filter(({ memory }) => memory !== undefined);
-    const hasLimit = reporting.length > 0 && reporting.every(({ memoryLimit }) => memoryLimit);
+    const hasLimit = reporting.length > 0 && reporting.every((node) => node.memory_limit);
     return [
       Object.entries(counters).map(([name, label]) =>
         tile(name, label, latest ? rate(latest[name]) : "–", "per second")),
       tile("memory", "Memory", size(sum(reporting.map(({ memory }) => memory))),
-        hasLimit && `of ${size(sum(reporting.map(({ memoryLimit }) => memoryLimit)))}`),
+        hasLimit && `of ${size(sum(reporting.map((node) => node.memory_limit)))}`),
     ];
   }
 }

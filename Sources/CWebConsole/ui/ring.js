@@ -17,7 +17,7 @@ export const colourOf = ({ index }) => `member-${index % 8}`;
 function stateOf(owners, topology, members) {
   const up = owners.filter((owner) => members[owner].condition === "up").length;
   // A cluster with few machines has fewer replicas than its replication factor.
-  const total = members.reduce((sum, { targetPartitions }) => sum + targetPartitions, 0);
+  const total = members.reduce((sum, member) => sum + member.target_partitions, 0);
   const wanted = Math.floor(total / topology.owners.length);
   if (2 * up <= owners.length) return "minority";
   return up < Math.max(owners.length, wanted) ? "reduced" : "full";

@@ -28,7 +28,7 @@ export function table(label, headings, figures, rows) {
 
 /** Returns a note on the size of all replicas, if some of their values are compressed. */
 function compressionNote(members) {
-  const [stored, original] = ["storedBytes", "originalBytes"].map((name) =>
+  const [stored, original] = ["stored_bytes", "original_bytes"].map((name) =>
     members.reduce((total, { health }) => total + (health?.[name] ?? 0), 0));
   return stored < original
     && h("p.placeholder", `Compression stores ${size(original)} of data in ${size(stored)}.`);
@@ -36,7 +36,7 @@ function compressionNote(members) {
 
 export function memberTable(members, waiting, rates) {
   const rows = members.map((member) => {
-    const { name, address, zone, health, partitions, targetPartitions } = member;
+    const { name, address, zone, health, partitions, target_partitions: targetPartitions } = member;
     const target = partitions === targetPartitions ? "" : ` → ${number(targetPartitions)}`;
     return h("tr", { "data-member": member.index },
       h("th", { scope: "row" }, swatch(member), name,
@@ -47,7 +47,7 @@ export function memberTable(members, waiting, rates) {
       figure(health?.memory, size),
       figure(rates.current.get(name)?.writes, rate),
       figure(health?.hints),
-      figure(health?.lastSyncMilliseconds, (age) => `${duration(age)} ago`));
+      figure(health?.last_sync_milliseconds, (age) => `${duration(age)} ago`));
   });
   const figures = ["Replicas", "Keys", "Memory", "Writes/s", "Hints", "Last sync"];
   return [
@@ -60,7 +60,7 @@ export function memberTable(members, waiting, rates) {
 
 /** Returns the progress of a rebalance, and its next moves by source and destination. */
 export function moveList(topology, members) {
-  const { moving, totalMoves, remainingMoves, remainingBytes, obstacles } = topology;
+  const { moving, total_moves: totalMoves, obstacles } = topology;
   if (!moving) return h("p.placeholder", "No partitions are moving.");
   const routes = [...Map.groupBy(topology.moves, ({ from, to }) => `${from} ${to}`).values()];
   const end = (index, otherwise) =>
@@ -71,12 +71,12 @@ export function moveList(topology, members) {
       return h("tr", end(moves[0].from, "new replica"), end(moves[0].to, "dropped"),
         figure(copying), figure(moves.length - copying));
     });
-  const done = Math.max(0, totalMoves - remainingMoves);
+  const done = Math.max(0, totalMoves - topology.remaining_moves);
   return [
     h(".rebalance",
-      h("p", topology.rollingBack && "Rolling back: ",
+      h("p", topology.rolling_back && "Rolling back: ",
         `${number(done)} of ${count(totalMoves, "move")} done`,
-        h("span.note", `about ${size(remainingBytes)} left to copy`)),
+        h("span.note", `about ${size(topology.remaining_bytes)} left to copy`)),
       progress(done, totalMoves, "Moves done"),
       obstacles.map((text) => notice("warning", "Held up:", text))),
     table("Moves", ["From", "To", "In progress", "Waiting"], 2, rows),

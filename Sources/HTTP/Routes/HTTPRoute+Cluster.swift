@@ -56,13 +56,13 @@ extension HTTPRoute {
         "members": members(
             with: ["problem": .string.orNull, "recovering": .integer],
             optional: [
-                "activity": activitySchema, "memoryUse": .object(), "storedBytes": .integer,
-                "originalBytes": .integer,
+                "activity": activitySchema, "memory_use": .object(), "stored_bytes": .integer,
+                "original_bytes": .integer,
             ]),
     ])
 
     private static let activitySchema = OpenAPISchema.object([
-        "uptimeMilliseconds": .integer, "reads": .integer, "writes": .integer, "greps": .integer,
+        "uptime_milliseconds": .integer, "reads": .integer, "writes": .integer, "greps": .integer,
     ])
 
     private static let moveSchema = OpenAPISchema.object([
@@ -72,9 +72,9 @@ extension HTTPRoute {
     private static let topologySchema = OpenAPISchema.object(
         [
             "cluster": .string, "epoch": .integer, "replicas": .integer, "moving": .boolean,
-            "remainingMoves": .integer, "remainingBytes": .integer,
+            "remaining_moves": .integer, "remaining_bytes": .integer,
             "obstacles": .array(of: .string),
-            "members": members(with: ["partitions": .integer, "targetPartitions": .integer]),
+            "members": members(with: ["partitions": .integer, "target_partitions": .integer]),
             "waiting": .array(
                 of: .object(["name": .string, "address": .string, "reason": .string])),
         ], optional: ["owners": .array(of: .array(of: .integer)), "moves": .array(of: moveSchema)])
@@ -82,7 +82,7 @@ extension HTTPRoute {
     private static let placementSchema = OpenAPISchema.object([
         "key": .object(optional: ["text": .string, "bytes": .string]), "slot": .integer,
         "partition": .integer, "epoch": .integer, "route": .string,
-        "owners": members(with: ["respPort": .integer, "httpPort": .integer]),
+        "owners": members(with: ["resp_port": .integer, "http_port": .integer]),
     ])
 }
 

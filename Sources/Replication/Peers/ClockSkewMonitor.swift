@@ -148,7 +148,7 @@ extension ClockSkewMonitor {
             .warning, "boot-epoch-renewed",
             [
                 "previous": .count(Int(clamping: previous)),
-                "bootEpoch": .count(Int(clamping: context.bootEpoch)),
+                "boot_epoch": .count(Int(clamping: context.bootEpoch)),
             ])
         context.gossip.adopt(bootEpoch: context.bootEpoch, now: context.now.instant)
     }

@@ -19,7 +19,7 @@ extension NodeContext {
         bootEpoch = known + 1
         clock.update(origin: NodeContext.origin(id, bootEpoch))
         persist()
-        log(.warning, "boot-epoch-raised", ["bootEpoch": .count(Int(clamping: bootEpoch))])
+        log(.warning, "boot-epoch-raised", ["boot_epoch": .count(Int(clamping: bootEpoch))])
         gossip.adopt(bootEpoch: bootEpoch, now: now.instant)
     }
 

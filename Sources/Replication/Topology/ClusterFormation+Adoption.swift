@@ -13,8 +13,8 @@ extension ClusterFormation {
                 context.log(
                     .error, "foreign-cluster",
                     [
-                        "localID": .text("\(current.clusterID)"),
-                        "remoteID": .text("\(new.clusterID)"),
+                        "local_id": .text("\(current.clusterID)"),
+                        "remote_id": .text("\(new.clusterID)"),
                     ])
                 return false
             }

@@ -65,7 +65,7 @@ extension Server {
                 .warning, "fd-limit-low",
                 [
                     "limit": .count(limit), "clients": .count(clientLimit),
-                    "max-connections": .count(configuration.maxConnections),
+                    "max_connections": .count(configuration.maxConnections),
                     "hint": "raise the hard limit on open files (ulimit -Hn, LimitNOFILE=)",
                 ]))
     }

@@ -33,13 +33,13 @@ package enum BenchReport {
         let round = result.round
         json.member("test", result.operation.rawValue)
         json.member("operations", round.operations)
-        json.member("operationsPerSecond", round.operationsPerSecond)
-        json.member("slowestRound", result.slowest)
-        json.member("fastestRound", result.fastest)
+        json.member("operations_per_second", round.operationsPerSecond)
+        json.member("slowest_round", result.slowest)
+        json.member("fastest_round", result.fastest)
         for (name, fraction) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)] {
-            json.member("\(name)Nanoseconds", round.latencies.quantile(fraction))
+            json.member("\(name)_nanoseconds", round.latencies.quantile(fraction))
         }
-        json.member("maxNanoseconds", round.latencies.maxValue)
+        json.member("max_nanoseconds", round.latencies.maxValue)
         json.member("misses", round.misses)
         json.member("errors", round.errors)
         json.member("wrong", round.wrongValues)

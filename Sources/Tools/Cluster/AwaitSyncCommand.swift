@@ -118,14 +118,14 @@ private struct SyncWaiter {
     func print(json: Bool, isDone: Bool) {
         if json {
             let output = JSONWriter.line { json in
-                json.member("inSync", isDone)
+                json.member("in_sync", isDone)
                 json.member("milliseconds", elapsed.wholeMilliseconds)
                 json.objects("nodes", of: nodes) { json, node in
                     json.member("name", node.name)
-                    json.member("inSync", node.isInSync)
+                    json.member("in_sync", node.isInSync)
                     json.member("state", state(of: node))
                 }
-                json.member("nonMembers", nonMembers ?? [])
+                json.member("non_members", nonMembers ?? [])
             }
             console.output.write(output)
         } else if isDone {

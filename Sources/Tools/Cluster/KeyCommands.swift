@@ -166,7 +166,7 @@ enum EntryFormatter {
             json.member("type", entry.contentType.name)
             json.member("version", "\(entry.version)")
             json.member("expiry", entry.expiry?.milliseconds)
-            json.member("mayBeStale", entry.mayBeStale)
+            json.member("may_be_stale", entry.mayBeStale)
             if !encodings.isEmpty { json.member("encodings", encodings.names) }
         }
         return bytes

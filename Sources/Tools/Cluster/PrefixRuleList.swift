@@ -20,10 +20,10 @@ struct PrefixRuleList: Sendable {
     var json: String {
         JSONWriter.line { json in
             json.objects("rules", of: entries) { json, entry in
-                json.member("prefix", orBase64: "prefixBase64", entry.prefix)
+                json.member("prefix", orBase64: "prefix_base64", entry.prefix)
                 json.member("ttl", entry.rule.lifetime?.text)
                 json.member("schema", literal: entry.rule.validation?.schema ?? "null")
-                json.member("anyValue", entry.rule.validation == .anyValue)
+                json.member("any_value", entry.rule.validation == .anyValue)
             }
         }
     }
@@ -52,9 +52,9 @@ struct EffectiveRule {
     var json: String {
         JSONWriter.line { json in
             json.member("ttl", lifetime?.value.text ?? "never")
-            json.member("ttlFrom", lifetime?.prefix.description)
+            json.member("ttl_from", lifetime?.prefix.description)
             json.member("schema", literal: validation?.value.schema ?? "null")
-            json.member("schemaFrom", validation?.prefix.description)
+            json.member("schema_from", validation?.prefix.description)
         }
     }
 }

@@ -117,7 +117,7 @@ extension Invocation {
     /// Prints which members have applied a change.
     fileprivate func finish(_ rollout: SettingRollout, _ outcome: String) -> ExitCode {
         let json = JSONWriter.line { json in
-            json.member("prefix", orBase64: "prefixBase64", arguments[0].bytes)
+            json.member("prefix", orBase64: "prefix_base64", arguments[0].bytes)
             rollout.writeProgress(to: &json)
         }
         console.output.write(values[.json] ? json : rollout.text(value: outcome))

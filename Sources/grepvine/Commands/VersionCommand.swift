@@ -40,9 +40,9 @@ private enum BuildReport {
         JSONWriter.line { json in
             json.member("version", ServerVersion.version)
             json.member("commit", buildCommit())
-            json.array("protocolVersions") { for version in protocols { $0.value(version) } }
-            json.member("diskFormats", FileFormats.disk)
-            json.member("backupFormats", FileFormats.backup)
+            json.array("protocol_versions") { for version in protocols { $0.value(version) } }
+            json.member("disk_formats", FileFormats.disk)
+            json.member("backup_formats", FileFormats.backup)
         }
     }
 }

@@ -73,9 +73,9 @@ struct HTTPConsoleTests {
         http.test.advance(.milliseconds(500))
         let body = try #require(http.get("/v1/status").body)
         let counts = try #require(
-            body.firstMatch(of: /"uptimeMilliseconds":(\d+),"reads":2,"writes":1,"greps":3/))
+            body.firstMatch(of: /"uptime_milliseconds":(\d+),"reads":2,"writes":1,"greps":3/))
         #expect(Int(counts.1) ?? 0 >= 500)
-        #expect(body.contains(#""memoryUse":{"resident":0,"store":"#))
+        #expect(body.contains(#""memory_use":{"resident":0,"store":"#))
     }
 
     @Test("the topology lists the owners of the partitions only on request")

@@ -87,10 +87,10 @@ def test_cursors_and_session_tokens_are_accepted(release, resume):
 @pytest.mark.published
 def test_version_lists_the_recorded_formats(release):
     current = json.loads(require(BINARY, "version", "--json"))
-    for field in "protocolVersions", "diskFormats", "backupFormats":
+    for field in "protocol_versions", "disk_formats", "backup_formats":
         assert set(release.version[field]) <= set(current[field])
     starts = {path.read_bytes()[:8] for path in release.path.glob("cluster/**/*") if path.is_file()}
-    assert {start.decode() for start in starts if start[:3] == b"GRV"} <= {*current["diskFormats"]}
+    assert {start.decode() for start in starts if start[:3] == b"GRV"} <= {*current["disk_formats"]}
 
 
 @pytest.mark.parametrize("pattern", ["state", "keyring", "records/*.records"])

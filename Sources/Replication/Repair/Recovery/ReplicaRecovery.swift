@@ -128,7 +128,7 @@ extension ReplicaRecovery {
         let hint =
             "the data directory is an old copy; newer records will be recovered from other replicas"
         let name = context.name(of: peer)
-        context.log(.error, "records-missing", ["seen-by": .text(name), "hint": .text(hint)])
+        context.log(.error, "records-missing", ["seen_by": .text(name), "hint": .text(hint)])
         replica.startHistoryAfterRestart(context)
         start(&context, &replica)
     }
