@@ -194,16 +194,6 @@ extension [SettingReport] {
 extension SettingReport {
     /// Returns the flag, without its dashes, for a key of the configuration file.
     package static func flag(of key: String) -> String {
-        var flag = ""
-        for letter in key {
-            if letter == "." {
-                flag += "-"
-            } else if letter.isUppercase {
-                flag += "-" + letter.lowercased()
-            } else {
-                flag.append(letter)
-            }
-        }
-        return flag
+        String(key.map { $0 == "." || $0 == "_" ? "-" : $0 })
     }
 }

@@ -13,7 +13,7 @@ extension ClusterTests {
         private static let secret = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 
         /// The rows of a settings report that describe the node's state.
-        private static let stateReports = ["settings.version", "tls.daysLeft", "tls.filesUsable"]
+        private static let stateReports = ["settings.version", "tls.days_left", "tls.files_usable"]
 
         private enum Source { case flag, environment, file }
 
@@ -25,61 +25,61 @@ extension ClusterTests {
                 ("resp.mode", "cluster", .flag), ("zone", "attic", .environment),
                 ("host.label", "rack7", .file), ("cores", "1", .file),
                 ("compression", "all", .flag),
-                ("gossip.probeInterval", "300ms", .flag),
-                ("gossip.probeTimeout", "150ms", .environment),
-                ("gossip.indirectProbes", "2", .file),
-                ("gossip.healthLimit", "7", .flag),
-                ("gossip.suspicionMultiplier", "5", .environment),
-                ("gossip.maxSuspicionMultiplier", "5", .file),
+                ("gossip.probe_interval", "300ms", .flag),
+                ("gossip.probe_timeout", "150ms", .environment),
+                ("gossip.indirect_probes", "2", .file),
+                ("gossip.health_limit", "7", .flag),
+                ("gossip.suspicion_multiplier", "5", .environment),
+                ("gossip.max_suspicion_multiplier", "5", .file),
                 ("gossip.confirmations", "1", .flag),
                 ("gossip.interval", "60ms", .environment),
                 ("gossip.peers", "2", .file),
                 ("gossip.retransmits", "5", .flag),
-                ("gossip.packetSize", "1200", .environment),
-                ("gossip.seedRetry", "2s", .file),
-                ("gossip.seedRetryConnected", "6s", .flag),
-                ("gossip.resolveRetry", "3s", .environment),
-                ("gossip.resolveInterval", "30s", .file),
-                ("gossip.deadProbe", "7s", .flag),
-                ("gossip.forgetAfter", "2h", .environment),
-                ("gossip.maxMembers", "99", .file),
+                ("gossip.packet_size", "1200", .environment),
+                ("gossip.seed_retry", "2s", .file),
+                ("gossip.seed_retry_connected", "6s", .flag),
+                ("gossip.resolve_retry", "3s", .environment),
+                ("gossip.resolve_interval", "30s", .file),
+                ("gossip.dead_probe", "7s", .flag),
+                ("gossip.forget_after", "2h", .environment),
+                ("gossip.max_members", "99", .file),
                 ("repair.interval", "5s", .flag), ("repair.bandwidth", "8m", .environment),
                 ("repair.scrub", "2h", .file), ("hints.memory", "3m", .flag),
-                ("hints.memoryPerNode", "2m", .environment), ("hints.age", "7h", .file),
+                ("hints.memory_per_node", "2m", .environment), ("hints.age", "7h", .file),
                 ("repair.purge", "7s", .flag), ("auto.join", "off", .environment),
-                ("auto.removeAfter", "9m", .file), ("rebalance.bandwidth", "7m", .flag),
+                ("auto.remove_after", "9m", .file), ("rebalance.bandwidth", "7m", .flag),
                 ("rebalance.concurrency", "3", .environment),
-                ("grep.index", "off", .flag), ("grep.maxBytes", "3g", .environment),
+                ("grep.index", "off", .flag), ("grep.max_bytes", "3g", .environment),
                 ("tracking.memory", "3m", .flag), ("journal.memory", "2m", .file),
                 ("journal.retention", "9m", .environment), ("client.memory", "96m", .flag),
-                ("script.timeLimit", "2s", .flag), ("grep.threads", "9", .file),
-                ("grep.maxConcurrent", "9", .file), ("cluster", "orchard", .flag),
+                ("script.time_limit", "2s", .flag), ("grep.threads", "9", .file),
+                ("grep.max_concurrent", "9", .file), ("cluster", "orchard", .flag),
                 ("seeds", "127.0.0.2:\(ports[0]),127.0.0.2:\(ports[3])", .environment),
                 ("expect", "1", .file), ("replicas", "2", .flag), ("replace", "plum", .flag),
-                ("initialMembers", "teller", .flag), ("join.id", "pod", .environment),
+                ("initial_members", "teller", .flag), ("join.id", "pod", .environment),
                 ("read.consistency", "one", .environment), ("write.consistency", "all", .file),
                 ("gossip.preset", "local", .flag), ("gossip.encryption", "prefer", .environment),
-                ("gossip.key", "hidden", .environment), ("gossip.keyFile", data + ".keys", .file),
+                ("gossip.key", "hidden", .environment), ("gossip.key_file", data + ".keys", .file),
                 ("data", data, .environment), ("recover", "true", .environment),
                 ("fsync", "always", .file), ("max.memory", "64m", .flag),
                 ("eviction", "s3fifo", .environment),
-                ("max.valueSize", "2k", .environment), ("max.connections", "6", .file),
-                ("ingest.maxBody", "3m", .flag), ("ingest.maxIdempotent", "2m", .file),
-                ("ingest.keyWindow", "5m", .environment), ("ingest.rate", "7", .flag),
-                ("mcp.write", "true", .environment), ("valueCompression", "always", .environment),
+                ("max.value_size", "2k", .environment), ("max.connections", "6", .file),
+                ("ingest.max_body", "3m", .flag), ("ingest.max_idempotent", "2m", .file),
+                ("ingest.key_window", "5m", .environment), ("ingest.rate", "7", .flag),
+                ("mcp.write", "true", .environment), ("value_compression", "always", .environment),
                 ("client.timeout", "2s", .flag), ("log.format", "text", .environment),
-                ("log.level", "debug", .file), ("enableChaos", "true", .environment),
+                ("log.level", "debug", .file), ("enable_chaos", "true", .environment),
                 ("client.host", "127.0.0.2", .flag), ("client.port", "\(ports[0])", .file),
-                ("client.respPort", "\(ports[1])", .environment), ("scripting", "off", .flag),
+                ("client.resp_port", "\(ports[1])", .environment), ("scripting", "off", .flag),
                 ("tls", "accept", .flag), ("tls.dir", data + ".tls", .environment),
-                ("tls.ca", data + ".tls/ca.pem", .file), ("tls.nodeName", "tree", .flag),
+                ("tls.ca", data + ".tls/ca.pem", .file), ("tls.node_name", "tree", .flag),
                 ("tls.cert", data + ".tls/tree.pem", .flag), ("auth", "off", .file),
                 ("tls.key", data + ".tls/tree-key.pem", .file), ("insecure", "true", .environment),
                 ("trace.endpoint", "https://127.0.0.2:\(ports[3])", .file),
-                ("trace.sample", "50%", .flag), ("trace.maxRate", "9", .environment),
+                ("trace.sample", "50%", .flag), ("trace.max_rate", "9", .environment),
                 ("trace.service", "s", .file), ("trace.attributes", "a=b", .flag),
                 ("trace.headers", "hidden", .environment), ("trace.timeout", "1s", .file),
-                ("trace.headersFile", "/dev/null", .flag), ("trace.compression", "gzip", .file),
+                ("trace.headers_file", "/dev/null", .flag), ("trace.compression", "gzip", .file),
                 ("trace.ca", data + ".tls/ca.pem", .environment),
             ]
         }
@@ -406,10 +406,9 @@ extension ClusterTests {
                 log: directory.path + "/log")
         }
 
-        /// Converts a setting's key to its flag name, such as `max.valueSize` to `max-value-size`.
+        /// Converts a setting's key to its flag name, such as `max.value_size` to `max-value-size`.
         private static func flag(_ key: String) -> String {
-            key.map { $0 == "." ? "-" : $0.isUppercase ? "-" + $0.lowercased() : "\($0)" }
-                .joined()
+            String(key.map { $0 == "." || $0 == "_" ? "-" : $0 })
         }
 
         private static func variable(_ key: String) -> String {

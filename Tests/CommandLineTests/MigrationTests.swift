@@ -22,7 +22,7 @@ struct MigrationTests {
     init() throws {
         node = try SingleNodeFixture {
             $0.node.limits.maxValueSize = 500
-            $0.node.settings = [SettingReport(name: "max.valueSize", value: "500", origin: "flag")]
+            $0.node.settings = [SettingReport(name: "max.value_size", value: "500", origin: "flag")]
         }
     }
 

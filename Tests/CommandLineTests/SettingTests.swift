@@ -57,6 +57,13 @@ struct SettingTests {
         #expect(all["seeds"]! == ("a:1,b:2", "file f.json"))
     }
 
+    @Test("the keys of the configuration file are snake_case")
+    func keyStyle() {
+        let keys = Setting.all.compactMap(\.key)
+        #expect(keys.contains("max.value_size"))
+        #expect(keys.filter { $0 != $0.lowercased() || $0.contains("-") } == [])
+    }
+
     @Test("the default node name combines the host name and the port")
     func defaultName() async {
         let all = await shown(["--port", "9001", "--listen", "10.0.0.1"])
@@ -219,12 +226,12 @@ struct SettingTests {
         #expect(refused.errors.contains("must be at most half of --gossip-probe-interval (1s)"))
         let shown = await ToolRun(
             ["config", "show", "--gossip-preset", "wan", "--gossip-peers", "7"])
-        #expect(shown.output.contains("gossip.probeInterval"))
+        #expect(shown.output.contains("gossip.probe_interval"))
         let lines = shown.output.split(separator: "\n").map {
             $0.split(separator: " ").map(String.init)
         }
         #expect(lines.contains { $0.starts(with: ["gossip.peers", "7", "flag"]) })
-        #expect(lines.contains { $0.starts(with: ["gossip.probeInterval", "5s", "default"]) })
+        #expect(lines.contains { $0.starts(with: ["gossip.probe_interval", "5s", "default"]) })
     }
 
     @Test("sizes and durations parse with unit suffixes and print exactly")

@@ -91,7 +91,7 @@ struct StatusTests {
         func health(daysLeft: Int) -> ClusterHealth {
             Self.health((1...3).map { Self.seen($0) }) {
                 $0.settings = [
-                    SettingReport(name: "tls.daysLeft", value: "\(daysLeft)", origin: "")
+                    SettingReport(name: "tls.days_left", value: "\(daysLeft)", origin: "")
                 ]
             }
         }
@@ -113,8 +113,8 @@ struct StatusTests {
         func health(applying version: Int) -> ClusterHealth {
             var node = ClusterHealth.MemberHealth(member: Self.seen(1))
             node.settings = [
-                SettingReport(name: "max.valueSize", value: "8m", origin: "cluster"),
-                SettingReport(name: "max.valueSize.ignored", value: "1m", origin: "file f"),
+                SettingReport(name: "max.value_size", value: "8m", origin: "cluster"),
+                SettingReport(name: "max.value_size.ignored", value: "1m", origin: "file f"),
                 SettingReport(name: "settings.version", value: "\(version)", origin: "cluster"),
             ]
             return ClusterHealth(MemberList(topology, [node.member]), [node])

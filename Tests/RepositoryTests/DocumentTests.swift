@@ -111,7 +111,7 @@ struct DocumentTests {
             .map(String.init)
     }
 
-    /// Normalises a name so that the flag `--max-value-size` equals its key `max.valueSize`.
+    /// Normalises a name so that the flag `--max-value-size` equals its key `max.value_size`.
     private static func normalised(_ name: String) -> String {
         name.filter(\.isLetter).lowercased()
     }

@@ -353,9 +353,9 @@ package struct SettingReport: Hashable, Sendable, Codable {
     /// The name of the report that holds the version of the cluster settings that a node applies.
     package static let versionName = "settings.version"
     /// The name of the report of the whole days until a node's certificate expires; -1 afterwards.
-    package static let daysLeftName = "tls.daysLeft"
+    package static let daysLeftName = "tls.days_left"
     /// The name of the report that is `false` while a node cannot load its changed certificates.
-    package static let filesUsableName = "tls.filesUsable"
+    package static let filesUsableName = "tls.files_usable"
     /// Marks a report of a node's own value, which the cluster's value overrides.
     package static let ignoredSuffix = ".ignored"
 

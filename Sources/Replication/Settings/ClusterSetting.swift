@@ -40,13 +40,13 @@ package struct ClusterSetting: Sendable {
         ClusterSetting(
             "write-consistency", "write.consistency", \.writeConsistency, .consistency, strongest),
         ClusterSetting(
-            "max-value-size", "max.valueSize", \.limits.maxValueSize, .bytes(valueSizeRange)
+            "max-value-size", "max.value_size", \.limits.maxValueSize, .bytes(valueSizeRange)
         ) { $0.sorted()[$0.count / 2] },
         ClusterSetting("auto-join", "auto.join", \.rebalance.autoJoin, .onOrOff) {
             !$0.contains(false)
         },
         ClusterSetting(
-            "auto-remove-after", "auto.removeAfter", \.rebalance.autoRemoveAfter,
+            "auto-remove-after", "auto.remove_after", \.rebalance.autoRemoveAfter,
             .durationOrNever(removalDelayRange)
         ) { $0.contains(nil) ? nil : $0.compactMap(\.self).max() },
         ClusterSetting(

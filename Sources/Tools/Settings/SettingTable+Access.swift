@@ -32,7 +32,7 @@ extension Setting {
         key: "token", .text("TOKEN"), .security, for: authenticating, isSecret: true,
         "Token to authenticate with. Prefer a file or the environment, as `ps` shows flags.")
     static let tokenFile = Flag<RawArgument?>(
-        key: "tokenFile", .raw("FILE"), .security, for: authenticating, isSecret: true,
+        key: "token_file", .raw("FILE"), .security, for: authenticating, isSecret: true,
         "File that holds the token to authenticate with.")
     static let user = Flag<String?>(
         key: "user", .name, .security, for: authenticating,
@@ -41,7 +41,7 @@ extension Setting {
         key: "password", .text("PASSWORD"), .security, for: authenticating, isSecret: true,
         "Password of --user. Prefer a file or the environment, as `ps` shows flags.")
     static let passwordFile = Flag<RawArgument?>(
-        key: "passwordFile", .raw("FILE"), .security,
+        key: "password_file", .raw("FILE"), .security,
         for: authenticating.filter { $0 != "user add" }, isSecret: true,
         "File that holds the password of --user.")
 

@@ -13,7 +13,7 @@ extension Setting {
         key: "from.password", .text("PASSWORD"), .load, for: ["import"], isSecret: true,
         "Password for --from. Prefer a file or the environment, as `ps` shows flags.")
     static let fromPasswordFile = Flag<RawArgument?>(
-        key: "from.passwordFile", .raw("FILE"), .load, for: ["import"], isSecret: true,
+        key: "from.password_file", .raw("FILE"), .load, for: ["import"], isSecret: true,
         "File that holds the password for --from.")
     static let fromCA = Flag<String?>(
         key: "from.ca", .raw("FILE"), .load, for: ["import"],

@@ -16,7 +16,7 @@ extension Setting {
         flag: "concurrency", .integer(1...4096), default: .text("64"), .load, for: ["load"],
         "Maximum number of documents in flight.")
     package static let maxValueSize = Flag<Int>(
-        key: "max.valueSize", .bytes(1...Record.maxValueSize),
+        key: "max.value_size", .bytes(1...Record.maxValueSize),
         default: .text(ByteSizeFormat.text(Record.defaultMaxValueSize)), .limits,
         for: ["serve", "dev", "config show", "load"],
         "Maximum size of a string or of one element of a collection, up to 16m.")

@@ -28,7 +28,7 @@ extension Setting {
             key: "client.port", .port, to: \.node.clientPort, .node, for: ["serve", "config show"],
             "Port advertised to Swift clients and the command line. Default: --port."),
         Setting(
-            key: "client.respPort", .port, to: \.node.clientRESPPort, .node,
+            key: "client.resp_port", .port, to: \.node.clientRESPPort, .node,
             for: ["serve", "config show"],
             "Port advertised to Redis clients. Default: --resp-port."),
     ]

@@ -12,7 +12,7 @@ extension Setting {
             "Whether new nodes join by themselves. With off, a new node waits until an operator "
                 + "admits it."),
         Setting(
-            key: "auto.removeAfter", .duration(ClusterSetting.removalDelayRange),
+            key: "auto.remove_after", .duration(ClusterSetting.removalDelayRange),
             to: \.node.rebalance.autoRemoveAfter, .cluster, for: nodes,
             "How long a member must be dead before it is removed and its replicas are restored "
                 + "on the others. Default: never."),

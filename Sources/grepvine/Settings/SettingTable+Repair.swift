@@ -14,7 +14,7 @@ extension Setting {
             "Memory limit for hinted handoff (writes kept for unavailable replicas). Writes that "
                 + "do not fit are left to anti-entropy repair."),
         Setting(
-            key: "hints.memoryPerNode", .bytes(ServerConfiguration.hintMemoryRange),
+            key: "hints.memory_per_node", .bytes(ServerConfiguration.hintMemoryRange),
             to: \.node.hints.memoryPerNode,
             .limits,
             for: nodes,

@@ -12,7 +12,7 @@ extension Setting {
                 + "prefer: connects with TLS, accepts both. require: TLS only. Default: require."
                 + " In a file, write it beside dotted keys such as tls.dir."),
         Setting(
-            key: "tls.nodeName", .text("NAME"), to: \.tlsNodeName, .security,
+            key: "tls.node_name", .text("NAME"), to: \.tlsNodeName, .security,
             for: ["serve", "config show"],
             "Common name (CN) of the certificates that identify members of the cluster."),
         Setting(

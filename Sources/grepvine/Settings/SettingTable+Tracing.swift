@@ -12,7 +12,7 @@ extension Setting {
             key: "trace.sample", .percentage, to: \.node.tracing.sampleRatio, .tracing, for: nodes,
             "Share of the requests without a trace context that are traced."),
         Setting(
-            key: "trace.maxRate", .integer(1...1_000_000), to: \.node.tracing.maxTracesPerSecond,
+            key: "trace.max_rate", .integer(1...1_000_000), to: \.node.tracing.maxTracesPerSecond,
             .tracing, for: nodes,
             "Maximum number of requests that this node traces per second, separately for those "
                 + "with and without a trace context."),
@@ -35,7 +35,7 @@ extension Setting {
         "Extra HTTP headers for the endpoint. Prefer a file or the environment, as `ps` shows "
             + "flags.")
     static let traceHeadersFile = Flag<RawArgument?>(
-        key: "trace.headersFile", .raw("FILE"), .tracing, for: nodes,
+        key: "trace.headers_file", .raw("FILE"), .tracing, for: nodes,
         "File with one extra HTTP header per line, as NAME: VALUE.")
     static let traceCA = Flag<String?>(
         key: "trace.ca", .raw("FILE"), .tracing, for: nodes,

@@ -51,7 +51,7 @@ extension Setting {
             "Name of the cluster; nodes and data directories of a different cluster are rejected."),
         seeds, expect,
         Setting(
-            key: "initialMembers", .list(.name), to: \.node.initialMembers, .cluster,
+            key: "initial_members", .list(.name), to: \.node.initialMembers, .cluster,
             for: serveCommands,
             "Names of the nodes that must be among the --expect nodes of a new cluster."),
         Setting(
@@ -106,17 +106,17 @@ extension Setting {
             "Time for which the journal of changed keys stays active after its last reader, so "
                 + "that the reader can resume from its cursor."),
         Setting(
-            key: "script.timeLimit", .duration(ServerConfiguration.scriptTimeRange),
+            key: "script.time_limit", .duration(ServerConfiguration.scriptTimeRange),
             to: \.node.timeouts.script, .limits, for: nodes,
             "CPU time after which a Lua script or a MULTI block fails with nothing written. The "
                 + "node serves no other client during that time."),
         Setting(
-            key: "grep.maxBytes", .bytes(1...(1 << 50)), to: \.node.limits.maxSearchBytes, .limits,
+            key: "grep.max_bytes", .bytes(1...(1 << 50)), to: \.node.limits.maxSearchBytes, .limits,
             for: nodes,
             "Maximum bytes that one grep query may scan on this node; beyond it the result is "
                 + "marked incomplete. Default: no limit."),
         Setting(
-            key: "grep.maxConcurrent", .integer(ServerConfiguration.grepsRange),
+            key: "grep.max_concurrent", .integer(ServerConfiguration.grepsRange),
             to: \.node.limits.maxConcurrentGreps,
             .limits,
             for: nodes,
@@ -124,19 +124,19 @@ extension Setting {
                 + "its own data running or queued. Further ones are rejected as overloaded."),
         grepThreads, maxMemory, clientMemory, eviction,
         Setting(
-            key: "valueCompression", .choice(of: NodeValueCompression.self),
+            key: "value_compression", .choice(of: NodeValueCompression.self),
             to: \.node.limits.valueCompression, .limits, for: nodes,
             "When this node compresses values in memory and on disk. auto: once half of "
                 + "--max-memory is in use, beginning with values that are not being read."),
         Setting(
-            key: "ingest.maxBody", .bytes(1...(1 << 46)), to: \.node.ingest.maxBodySize, .limits,
+            key: "ingest.max_body", .bytes(1...(1 << 46)), to: \.node.ingest.maxBodySize, .limits,
             for: nodes, "Maximum size of the body of POST /v1/ingest, after decompression."),
         Setting(
-            key: "ingest.maxIdempotent", .bytes(1...(128 << 20)),
+            key: "ingest.max_idempotent", .bytes(1...(128 << 20)),
             to: \.node.ingest.maxIdempotentSize, .limits, for: nodes,
             "Maximum size of an ingest body with an Idempotency-Key, up to 128m."),
         Setting(
-            key: "ingest.keyWindow", .duration(.seconds(1)...(.seconds(30 * 86_400))),
+            key: "ingest.key_window", .duration(.seconds(1)...(.seconds(30 * 86_400))),
             to: \.node.ingest.idempotencyWindow, .limits, for: nodes,
             "Time for which an Idempotency-Key is remembered."),
         Setting(
@@ -154,7 +154,7 @@ extension Setting {
                 + "before it is disconnected."),
         logFormat, logLevel,
         Setting(
-            key: "enableChaos", .toggle, to: \.node.allowsChaos, .node,
+            key: "enable_chaos", .toggle, to: \.node.allowsChaos, .node,
             for: ["serve", "dev", "config show"],
             "Unstable, for tests: allow `grepvine chaos` to drop, delay and block this node's "
                 + "internode traffic. Anyone who can reach the port can then do so."),
@@ -215,7 +215,7 @@ extension Setting {
         "Gossip encryption key: 32 bytes in base64 or hexadecimal. Prefer a file or the "
             + "environment, as `ps` shows flags.")
     static let gossipKeyFile = Flag<RawArgument?>(
-        key: "gossip.keyFile", .raw("FILE"), .cluster,
+        key: "gossip.key_file", .raw("FILE"), .cluster,
         for: serveCommands + ["keyring add", "keyring use", "keyring remove"],
         "File with one to three gossip encryption keys, one per line. The first encrypts, "
             + "unless --gossip-key is set; all can decrypt.")

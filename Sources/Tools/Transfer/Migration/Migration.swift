@@ -61,7 +61,7 @@ struct Migration {
                 RetryPolicy(limit: values[.retryFor], isStopped: interruption.test))
         }
         for node in nodes {
-            let setting = try? await client.settings(of: node).first { $0.name == "max.valueSize" }
+            let setting = try? await client.settings(of: node).first { $0.name == "max.value_size" }
             if let limit = setting.flatMap({ ByteSizeFormat.parse($0.value) }) {
                 return .check(maxValueSize: limit)
             }
