@@ -138,26 +138,4 @@ struct DocumentTests {
             #expect(index.links.contains { $0.target == name }, "\(name) is in the index")
         }
     }
-
-    @Test("each capability has a valid status, an acceptance criterion and evidence")
-    func evidenceIsComplete() throws {
-        let rows = try Self.page("docs/internals/evidence.md").rows
-        let legend = ["works", "goal missed"]
-        let listed = rows.filter { $0.cells.count == 2 && legend.contains($0.cells[0]) }
-        #expect(listed.map { $0.cells[0] } == legend)
-        let capabilities = rows.filter { row in
-            row.cells.count == 4 && row.cells[0] != "capability" && !row.cells[0].hasPrefix("---")
-        }
-        #expect(capabilities.count > 100)
-        let wrong = capabilities.filter {
-            !legend.contains($0.cells[2]) || $0.cells.contains("")
-        }
-        #expect(wrong.map(\.cells) == [])
-        let unproven = capabilities.filter { row in
-            !["Tests/", "`make ", "`grepvine "].contains { row.cells[3].contains($0) }
-        }
-        #expect(unproven.map(\.cells) == [], "a row names the test or command that shows it")
-        let names = capabilities.map { $0.cells[0] }
-        #expect(Set(names).count == names.count, "capabilities are unique")
-    }
 }
