@@ -30,9 +30,8 @@ extension Client {
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
     /// - Returns: The version of the new value, or nil if the condition did not hold and nothing
     ///   was written.
-    /// - Throws: The same failures as an unconditional write, or `notEnabled` if the node runs a
-    ///   release without conditional writes. If `isDefinite` is false, the value may have been
-    ///   written; read the key to find out, because a retry would then return nil.
+    /// - Throws: The same failures as an unconditional write. If `isDefinite` is false, the value
+    ///   may have been written; read the key to find out, because a retry would then return nil.
     public func set<Value: GrepvineValueConvertible>(
         _ key: some GrepvineKeyConvertible, _ value: Value, if condition: GrepvineCondition,
         contentType: GrepvineContentType? = nil, expiration: GrepvineExpiration = .never,

@@ -49,7 +49,7 @@ extension TransactionContext {
         },
     ]
 
-    /// Bytes of a record's header and its key index entry (docs/operations/operating.md).
+    /// Bytes of a record's header and its key index entry.
     private static let recordOverhead = 58
 }
 
