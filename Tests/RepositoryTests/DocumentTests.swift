@@ -115,27 +115,4 @@ struct DocumentTests {
     private static func normalised(_ name: String) -> String {
         name.filter(\.isLetter).lowercased()
     }
-
-    @Test("each decision page has a date, the standard headings and an index entry")
-    func decisionsAreComplete() throws {
-        let decisions = Self.pages.filter {
-            $0.folder == "docs/decisions/" && !$0.file.path.hasSuffix("README.md")
-        }
-        let index = try Self.page("docs/decisions/README.md")
-        #expect(decisions.count >= 7)
-        for page in decisions {
-            let name = page.file.path.split(separator: "/").last ?? ""
-            let headings = page.prose.map(\.text).filter { $0.hasPrefix("## ") }
-            #expect(
-                headings == [
-                    "## Question", "## Options", "## Choice", "## What would change our mind",
-                ], "\(name)")
-            #expect(
-                page.prose.contains { $0.text.wholeMatch(of: /Date: 20\d\d-\d\d-\d\d/) != nil },
-                "\(name) has a date")
-            #expect(
-                page.file.text.hasPrefix("# \(name.prefix(4)): "), "\(name) begins with its number")
-            #expect(index.links.contains { $0.target == name }, "\(name) is in the index")
-        }
-    }
 }

@@ -83,7 +83,7 @@ def test_each_screenshot_is_smaller_than_200_kb(new_cluster, console):
 
     nodes[0].require("config", "set", "rebalance-bandwidth", "110k")
     nodes[0].request("POST", "/v1/jobs", """{"action": "expire", "ttl_ms": 86400000,
-        "pattern": "superseded", "prefix": "docs/", "id": "old-decisions"}""")
+        "pattern": "Rejected", "prefix": "docs/", "id": "old-designs"}""")
     turns = zip(itertools.cycle(nodes), itertools.count())
     with repeating(lambda: send_load(*next(turns)), pause=0.1):
         cluster.add(1)

@@ -1,0 +1,61 @@
+import Foundation
+import Testing
+
+@Suite("Design pages")
+struct DesignPageTests {
+    private static let pages = Repository.files.filter { $0.path.hasPrefix("docs/design/") }
+        .map(MarkdownPage.init)
+
+    @Test("each design page has a diagram, the standard sections and an index entry")
+    func pagesAreComplete() throws {
+        let index = MarkdownPage(file: try #require(Repository.file("docs/README.md")))
+        let sections: Set = ["invariants", "main-types", "rejected-options"]
+        #expect(!Self.pages.isEmpty)
+        for page in Self.pages {
+            let path = page.file.path
+            #expect(page.file.contains("```mermaid"), "\(path)")
+            #expect(sections.subtracting(page.anchors) == [], "\(path)")
+            #expect(index.links.contains { "docs/" + $0.target == path }, "\(path)")
+        }
+    }
+
+    @Test("every type that a design page names is declared in Sources")
+    func typesExist() {
+        let keywords: Set = ["struct", "class", "enum", "protocol", "typealias"]
+        // Types of the standard library, and an HTTP header.
+        var known: Set = ["CancellationError", "Codable", "Origin"]
+        for file in Repository.swiftFiles where file.path.hasPrefix("Sources/") {
+            for (keyword, name) in zip(file.tokens, file.tokens.dropFirst())
+            where keywords.contains(keyword.text) {
+                known.insert(name.text)
+            }
+        }
+        let unknown = Self.pages.flatMap { page in
+            page.codeSpans.compactMap { number, text -> Violation? in
+                let name = String(text.prefix { $0 != "." })
+                guard Self.isTypeName(name), !known.contains(name) else { return nil }
+                return Violation(path: page.file.path, line: number, reason: "no type \(name)")
+            }
+        }
+        #expect(unknown == [])
+    }
+
+    private static func isTypeName(_ name: String) -> Bool {
+        name.first?.isUppercase == true && name.contains(where: \.isLowercase)
+            && name.allSatisfy { $0.isLetter || $0.isNumber }
+    }
+
+    @Test("every design or internals page that a comment cites exists")
+    func citationsResolve() {
+        let citation = /docs\/(?:design|internals)\/[a-z-]+\.md/
+        let marker = Data("docs/".utf8)
+        let cited = Repository.files.filter { Data($0.text.utf8).range(of: marker) != nil }
+            .flatMap { file in
+                file.lines.filter { $0.utf8.contains(UInt8(ascii: "/")) }
+                    .flatMap { $0.matches(of: citation) }
+                    .map { (file: file.path, page: String($0.output)) }
+            }
+        #expect(!cited.isEmpty)
+        #expect(cited.filter { !Repository.exists($0.page) }.map { "\($0.file): \($0.page)" } == [])
+    }
+}
