@@ -19,8 +19,8 @@ let common: [SwiftSetting] =
 let safe: [SwiftSetting] = common + [.strictMemorySafety()]
 
 /// Lets the compiler inline small functions across modules and files. It does so for `package`
-/// functions only when testing is enabled. docs/design/build-and-tests.md has the measured gain of
-/// each unsafe flag.
+/// functions only when testing is enabled. docs/internals/build-and-tests.md has the measured gain
+/// of each unsafe flag.
 let inlining: [SwiftSetting] = {
     var flags = ["-enable-testing"]
     // Another version of the compiler may not have these.
@@ -69,7 +69,7 @@ let below: [Target.Dependency] = [
     "GrepvineDistCore", "GrepvineDataTypes", "GrepvineGossip", "GrepvineSearch", "GrepvineStorage",
     "GrepvineTransport", "GrepvineJSON", "GrepvineDocuments",
 ]
-/// The layers under `Node` (docs/decisions/0127). The two feature modules compile in parallel.
+/// The layers under `Node` (docs/design/node.md). The two feature modules compile in parallel.
 let replication = below + ["GrepvineScan", "GrepvineReplication"]
 let features = replication + ["GrepvineQueries", "GrepvineServices"]
 let engine = features + ["GrepvineEngine", "GrepvineReports"]
@@ -148,7 +148,7 @@ let package = Package(
             "Server", nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"]),
         library("Testing", nodeModules + ["GrepvineClient", "GrepvineServer"]),
         library("Simulation", nodeModules),
-        // The commit that `grepvine version` prints (docs/decisions/0103).
+        // The commit that `grepvine version` prints (docs/internals/build-and-tests.md).
         .target(
             name: "GrepvineCommit", path: "Sources/Commit",
             swiftSettings: common + [.unsafeFlags(["-disable-cmo"])], plugins: ["RecordCommit"]),
@@ -189,9 +189,9 @@ let package = Package(
         .target(name: "CTeddy", path: "Sources/CTeddy", cSettings: [.unsafeFlags(["-O2"])]),
         .systemLibrary(name: "CVectors", path: "Sources/CVectors"),
         .systemLibrary(name: "CCompression", path: "Sources/CCompression"),
-        // Needs only libcurl's headers: the library is loaded at run time (docs/decisions/0108).
+        // Needs only libcurl's headers: the library is loaded at run time (docs/design/node.md).
         .target(name: "CCurl", path: "Sources/CCurl"),
-        // The C file embeds the folder (docs/decisions/0113).
+        // The C file embeds the folder (docs/design/front-ends.md).
         .target(name: "CWebConsole", path: "Sources/CWebConsole", exclude: ["ui"]),
         .systemLibrary(
             name: "CMsgpackLibrary", path: "Sources/CMsgpackLibrary", pkgConfig: msgpackPackage,
@@ -241,7 +241,8 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
-// `make fuzz` builds a libFuzzer executable in place of the tests (docs/decisions/0077).
+// `make fuzz` builds a libFuzzer executable in place of the tests
+// (docs/internals/build-and-tests.md).
 if Context.environment["GREPVINE_FUZZER"] != nil {
     let modules = nodeModules + ["GrepvineScripting"]
     package.targets.removeAll(where: \.isTest)

@@ -1,5 +1,5 @@
 /*
- * Model of one key in a partition whose owners change (design decisions 0070 and 0114).
+ * Model of one key in a partition whose owners change (docs/design/topology.md).
  *
  * There are REPLICAS owners and one spare node. A move takes two epochs. The first is joint, and
  * the second either finishes the move or aborts it. A move replaces an owner by the spare node, so

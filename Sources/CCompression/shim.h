@@ -1,6 +1,6 @@
 // The headers of libzstd and liblz4.
 #pragma once
-// Both libraries are linked statically, which these interfaces require (docs/decisions/0134).
+// Both libraries are linked statically, which these interfaces require (docs/design/storage.md).
 #define LZ4_HC_STATIC_LINKING_ONLY
 #define ZDICT_STATIC_LINKING_ONLY
 

@@ -1,5 +1,5 @@
 // Checks and replacements for standard Lua functions. The system's Lua lacks the patches that Redis
-// and Valkey apply to their copies (docs/decisions/0077).
+// and Valkey apply to their copies (docs/design/data-types.md).
 #include "guards.h"
 #include "interpreter.h"
 #include "patterns.h"

@@ -1,6 +1,6 @@
-// Isolation of the runs that share an interpreter (docs/decisions/0092). A script reaches each
-// shared table only through a proxy: an empty table with a hidden metatable. A write takes effect,
-// but taints the interpreter, which is then closed after the run.
+// Isolation of the runs that share an interpreter (docs/design/data-types.md). A script reaches
+// each shared table only through a proxy: an empty table with a hidden metatable. A write takes
+// effect, but taints the interpreter, which is then closed after the run.
 //
 // The registry maps each proxy to its table, and lists the proxies under the keys 1 to n.
 #include "isolation.h"

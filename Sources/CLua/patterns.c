@@ -1,5 +1,5 @@
 // The time limit for Lua patterns. Lua's matcher backtracks and cannot be interrupted, so each
-// search is preceded by a dry run that takes the same steps and can be (docs/decisions/0133).
+// search is preceded by a dry run that takes the same steps and can be (docs/design/data-types.md).
 #include "patterns.h"
 #include "guards.h"
 #include <ctype.h>

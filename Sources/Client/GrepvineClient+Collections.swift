@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// Reads of large collections that are stored in chunks. A read of the key returns only the root
 /// record that lists the chunks, which the client cannot parse; a node turns it into pages of
-/// elements (design decision 0057).
+/// elements (docs/design/data-types.md).
 extension Client {
     private static let maxAttempts = 5
 

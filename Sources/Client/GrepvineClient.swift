@@ -128,7 +128,7 @@ extension Client {
 
     // A call has one small `async` frame, because the frame is out of the CPU cache when the call
     // resumes. The `async` functions are therefore inlined, and the synchronous ones, which handle
-    // the large requests and replies, are not (design decision 0102).
+    // the large requests and replies, are not (docs/design/client.md).
 
     @inline(__always)
     func send<Output>(

@@ -91,8 +91,8 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The destinations of the client's logs, metrics and spans. By default there are none.
     public var hooks = GrepvineHooks()
     /// How long a client-coordinated read or write waits for a replica's reply. Only tests may
-    /// raise it, because nodes assume that no operation stays open much longer (design decision
-    /// 0010).
+    /// raise it, because nodes assume that no operation stays open much longer
+    /// (docs/design/replication.md).
     package var ownerTimeout = Duration.milliseconds(250)
     /// Whether a slow read is also sent to one more owner (rule R3). Tests that count requests
     /// disable it.

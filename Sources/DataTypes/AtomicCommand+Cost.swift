@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 extension AtomicCommand {
-    /// The work of a short command that can take long (design decision 0132).
+    /// The work of a short command that can take long (docs/design/node.md).
     package enum Cost {
         /// The command copies its string, and pads it to at least this many bytes.
         case rewrite(minSize: Int)

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// Classifies commands by whether they add data, which decides whether a full node accepts them
-/// (design decision 0065).
+/// (docs/design/storage.md).
 extension AtomicCommand {
     /// The effect of a command on the amount of data under its key.
     package enum Growth: Sendable {

@@ -14,7 +14,7 @@ package struct ValueSize: Sendable {
 }
 
 /// The part of a value that a command returns, as far as its arguments show. A node uses it to
-/// estimate the size of a reply before it runs the command (design decision 0065).
+/// estimate the size of a reply before it runs the command (docs/design/node.md).
 package enum ReadExtent: Hashable, Sendable {
     case all
     /// The elements from one rank to another. Negative ranks count from the end.

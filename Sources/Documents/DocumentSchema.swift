@@ -1,5 +1,5 @@
 /// A compiled schema for JSON documents: a subset of JSON Schema 2020-12, and `x-` keywords that
-/// normalise a document before it is checked (design decision 0081).
+/// normalise a document before it is checked (docs/design/jobs.md).
 package struct DocumentSchema: Sendable {
     /// The limit on the text of a schema without whitespace, in bytes.
     package static let maxSize = 16 << 10

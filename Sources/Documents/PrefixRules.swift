@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// The cluster's prefix rules in compiled form (design decision 0081). For each property, the
+/// The cluster's prefix rules in compiled form (docs/design/jobs.md). For each property, the
 /// longest prefix that sets it applies.
 package struct PrefixRules: Sendable {
     /// A rule together with the properties that it inherits.

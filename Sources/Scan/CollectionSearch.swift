@@ -2,9 +2,9 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineSearch
 
-/// The search of one collection (design decision 0063). Each element counts as one line, and
-/// matches if any of its own lines does. The filter tests a hash as a whole, and each element of
-/// another collection on its own (docs/design/documents.md).
+/// The search of one collection (docs/design/grep.md). Each element counts as one line, and matches
+/// if any of its own lines does. The filter tests a hash as a whole, and each element of another
+/// collection on its own (docs/design/documents.md).
 ///
 /// The search first selects the elements, and then collects them with their context. Both passes
 /// decode one chunk at a time.

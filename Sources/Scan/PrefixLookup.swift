@@ -3,7 +3,7 @@ import GrepvineSearch
 package import GrepvineStorage
 
 /// Finds the records whose keys have given prefixes, by binary search in each segment's document
-/// table and a walk over the record headers that no table covers (design decision 0089).
+/// table and a walk over the record headers that no table covers (docs/design/grep.md).
 ///
 /// A lookup runs on the node's thread. It gives up instead of reading from disk or exceeding its
 /// budget, and the caller then scans the key index.

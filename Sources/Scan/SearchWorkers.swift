@@ -3,7 +3,7 @@ package enum SearchSignal: UInt8, Sendable {
     case proceed, interrupt, stop
 }
 
-/// The threads among which a search divides its segments (design decision 0140).
+/// The threads among which a search divides its segments (docs/design/grep.md).
 package protocol SearchWorkers: AnyObject {
     /// The number of workers. Worker 0 is the thread that calls `run`.
     var count: Int { get }

@@ -3,7 +3,7 @@ import GrepvineSearch
 import GrepvineStorage
 
 /// A pass of the prefilter over the raw bytes of a segment. It reads record headers only before a
-/// candidate, and is several times faster than visiting the documents (design decision 0139).
+/// candidate, and is several times faster than visiting the documents (docs/design/grep.md).
 struct SegmentSweep {
     private let segment: SegmentSnapshot
     private let prefilter: Prefilter

@@ -3,8 +3,8 @@ package import GrepvineSearch
 import GrepvineStorage
 
 /// A running search over a snapshot of this node's segments. It finds the matching documents in
-/// order and builds their hits one batch at a time, on demand, so a search with a limit or a
-/// slow reader does little work in advance (design decision 0086).
+/// order and builds their hits one batch at a time, on demand, so a search with a limit or a slow
+/// reader does little work in advance (docs/design/grep.md).
 package struct SnapshotSearch {
     private var task: SearchTask
     private var scanner: DocumentScanner

@@ -12,7 +12,7 @@ extension NodeScriptEngine {
 
 /// The Lua implementation of `ScriptEngine`. Scripts that run with the same rights share an
 /// interpreter, which keeps them in compiled form. It is replaced after a run that could affect
-/// later ones (design decision 0092).
+/// later ones (docs/design/data-types.md).
 final class LuaEngine: ScriptEngine {
     static let maxMemory = 32 << 20
     private static let outOfMemory = "OOM not enough memory to start the Lua interpreter"

@@ -3,8 +3,8 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineReplication
 
-/// One execution of a Lua script (design decision 0034). The script's commands read and change a
-/// `TransactionContext`, not the store, so the script can be rerun.
+/// One execution of a Lua script (docs/design/data-types.md). The script's commands read and change
+/// a `TransactionContext`, not the store, so the script can be rerun.
 final class LuaScriptRun {
     /// Maximum nesting depth of tables in a script's reply.
     private static let maxReplyDepth = 7

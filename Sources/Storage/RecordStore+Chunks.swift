@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// The stored chunks of each large collection (design decision 0062).
+/// The stored chunks of each large collection (docs/design/data-types.md).
 struct ChunkDirectory {
     /// The names of the stored chunks, by the key of their collection.
     private(set) var names: [Key: Set<[UInt8]>] = [:]

@@ -1,6 +1,7 @@
 package import GrepvineDistCore
 
-/// Write batches: records of several keys that are stored all or not at all (design decision 0061).
+/// Write batches: records of several keys that are stored all or not at all
+/// (docs/design/storage.md).
 extension RecordStore {
     /// The maximum size of a batch's records in bytes, chosen to fit into the largest segment.
     package static let maxBatchSize = 127 << 20

@@ -9,7 +9,7 @@ enum ImportGraph {
     private static let core: Set = ["GrepvineDistCore"]
     private static let json = core.union(["GrepvineJSON"])
     private static let lowerLayers = json.union(pure).union(ioModules).union(["GrepvineDocuments"])
-    // The layers of a node, each with those below it (design decision 0127).
+    // The layers of a node, each with those below it (docs/design/node.md).
     private static let replication = lowerLayers.union(["GrepvineScan", "GrepvineReplication"])
     private static let features = replication.union(["GrepvineQueries", "GrepvineServices"])
     private static let engine = features.union(["GrepvineEngine", "GrepvineReports"])

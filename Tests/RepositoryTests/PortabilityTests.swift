@@ -1,7 +1,7 @@
 import Testing
 
-/// Finds code in the client library that would not compile on another POSIX system (design decision
-/// 0101). `ImportTests` keeps the C library's modules out of its Swift targets.
+/// Finds code in the client library that would not compile on another POSIX system
+/// (docs/design/client.md). `ImportTests` keeps the C library's modules out of its Swift targets.
 enum PortabilityCheck {
     private static let swiftFolders = ["DistCore", "Transport", "Client"]
     private static let cFolders = ["CPOSIX", "CMsgpack", "COpenSSL", "CZlib"]

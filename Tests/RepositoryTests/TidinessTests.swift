@@ -72,7 +72,7 @@ struct TidinessTests {
         #expect(found == [])
     }
 
-    @Test("only reviewed files have a _read accessor, which Swift 6.3 can miscompile (0142)")
+    @Test("only reviewed files have a _read accessor, which Swift 6.3 can miscompile")
     func readAccessors() {
         let files = Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/") }
         let names = files.flatMap { file in

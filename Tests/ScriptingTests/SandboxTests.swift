@@ -4,7 +4,8 @@ import Testing
 
 @testable import NodeTestSupport
 
-/// Tests the guards of design decision 0077. Every script here is harmless without its guard too.
+/// Tests the sandbox's guards (docs/design/data-types.md). Every script here is harmless without
+/// its guard too.
 @Suite("The Lua sandbox")
 struct SandboxTests {
     private let client = TestRedisClient(TestNode())

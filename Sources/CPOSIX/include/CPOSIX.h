@@ -1,5 +1,5 @@
 // The client library's only access to the operating system. The declarations are the same on every
-// system; the implementation is POSIX, with faster calls on Linux (design decision 0101). Unless
+// system; the implementation is POSIX, with faster calls on Linux (docs/design/client.md). Unless
 // documented otherwise, a function that fails returns -errno.
 #pragma once
 #include <errno.h>

@@ -1,4 +1,4 @@
-// The files of the web console, compiled into the executable (docs/decisions/0113).
+// The files of the web console, compiled into the executable (docs/design/front-ends.md).
 #pragma once
 #include <stddef.h>
 #include <stdint.h>

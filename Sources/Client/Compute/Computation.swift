@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// One client's attempt to fill or refresh a key (design decision 0096). The lease keeps other
+/// One client's attempt to fill or refresh a key (docs/design/client.md). The lease keeps other
 /// clients from computing at the same time. The key's version decides whether a result is stored.
 struct Computation: Sendable {
     typealias Outcome = FlightTable.Outcome

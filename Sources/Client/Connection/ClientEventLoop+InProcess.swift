@@ -2,8 +2,8 @@ package import GrepvineDistCore
 package import GrepvineTransport
 import Synchronization
 
-/// A node in the client's own process, which the client reaches without a socket (design decision
-/// 0099).
+/// A node in the client's own process, which the client reaches without a socket
+/// (docs/design/client.md).
 package protocol InProcessNode: Sendable {
     /// Returns whether the node has this address.
     func isAt(_ address: Address) -> Bool

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Detects nodes that are hung, dead or cut off, and moves calls away from them (design decision
-/// 0119).
+/// Detects nodes that are hung, dead or cut off, and moves calls away from them
+/// (docs/design/client.md).
 extension ClientEventLoop {
     /// The silence after which calls that have a fallback stop waiting for a node.
     private var outageSilence: Duration { max(.seconds(1), configuration.ownerTimeout) }

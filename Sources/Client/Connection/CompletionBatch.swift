@@ -3,7 +3,7 @@ import GrepvineTransport
 import Synchronization
 
 /// Calls that completed together. Their callers are resumed together, and the calls that they make
-/// next are sent together (design decisions 0094 and 0119).
+/// next are sent together (docs/design/client.md).
 ///
 /// The first of those calls would otherwise wake the event loop, which can preempt the remaining
 /// callers and send that call alone, at the cost of a system call and a wakeup for every owner.

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// Delays completed calls briefly until the fan-outs that were sent with them have completed too
-/// (design decision 0119).
+/// (docs/design/client.md).
 ///
 /// Owners reply one after the other. If each reply resumed some of the callers, their next calls
 /// would be sent in small groups, each at the cost of a system call and a wakeup for every owner.

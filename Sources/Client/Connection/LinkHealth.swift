@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Whether a node answers the client (design decision 0119). It depends on pings and connection
+/// Whether a node answers the client (docs/design/client.md). It depends on pings and connection
 /// attempts instead of calls, which may be cancelled before they time out.
 struct LinkHealth {
     /// The interval between pings, and the shorter one while the node coordinates calls.

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineTransport
 import Synchronization
 
-/// A client's instrumentation. It queues log events and measurements for the reporter thread,
-/// so that the event loop never runs the application's code (design decision 0100).
+/// A client's instrumentation. It queues log events and measurements for the reporter thread, so
+/// that the event loop never runs the application's code (docs/design/client.md).
 ///
 /// A client without hooks has no instance. Any thread may call any method.
 final class ClientInstruments: Sendable {

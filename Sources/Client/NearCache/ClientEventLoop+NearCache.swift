@@ -13,7 +13,7 @@ struct LinkTracking {
     var reads: [UInt64: Key] = [:]
 }
 
-/// Tracked reads and polls for invalidations (design decision 0098).
+/// Tracked reads and polls for invalidations (docs/design/client.md).
 extension ClientEventLoop {
     /// Returns the request to send for a call. A tracked read becomes an ordinary one if the node
     /// cannot track it, or if another read is about to store its key.

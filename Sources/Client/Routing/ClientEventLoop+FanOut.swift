@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// Client-coordinated reads and writes (fan-outs). Contacting the owners directly takes one round
-/// trip instead of two through a coordinator (design decision 0008). Anything but the common case
+/// trip instead of two through a coordinator (docs/design/client.md). Anything but the common case
 /// falls back to a coordinating owner, which provides the same guarantees.
 extension ClientEventLoop {
     /// How long nodes assign the timestamps of this client's writes after either side has rejected

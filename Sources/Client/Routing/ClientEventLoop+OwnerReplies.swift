@@ -52,8 +52,8 @@ extension ClientEventLoop {
     /// the request had the partition's owners changed (rule M1).
     private func acceptReply(_ fanOut: FanOutRequest) -> Bool {
         // A reply is this late only if the process was paused. Earlier acknowledgements may have
-        // been lost since, and nodes assume that no operation stays open this long (design decision
-        // 0010).
+        // been lost since, and nodes assume that no operation stays open this long
+        // (docs/design/replication.md).
         guard
             now <= fanOut.ownerDeadline || now <= fanOut.ownerDeadline + configuration.ownerTimeout
         else {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Routing by the client's zone (design decision 0073).
+/// Routing by the client's zone (docs/design/replication.md).
 extension ClientEventLoop {
     /// Turns LOCAL_QUORUM into QUORUM if the client's zone has no local quorum for the key. An
     /// owner elsewhere would otherwise count the replicas of its own zone.

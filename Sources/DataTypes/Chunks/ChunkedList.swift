@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// A list that is too large for one record (design decision 0048). The root record holds the
+/// A list that is too large for one record (docs/design/data-types.md). The root record holds the
 /// elements at both ends, in the usual text format. The elements in between are stored in *chunks*
 /// of the same format, each under an `InternalKey` that is written only once. A push or pop
 /// therefore writes a few kilobytes, even on a very long list.

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
-/// A hash, set or sorted set that is too large for one record (design decision 0049). Its elements
-/// are distributed over chunks by a hash of their names, and changing an element rewrites its
-/// chunk. A sorted set stores its members a second time, in chunks ordered by score.
+/// A hash, set or sorted set that is too large for one record (docs/design/data-types.md). Its
+/// elements are distributed over chunks by a hash of their names, and changing an element rewrites
+/// its chunk. A sorted set stores its members a second time, in chunks ordered by score.
 ///
 /// The root record has one line with the number of chunks in `byName`, then one line per chunk.
 /// Every line begins with a tab.

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
-/// Commands on chunked hashes, sets and sorted sets (design decision 0049). Most commands access
-/// only a few elements. Such a command runs on a temporary unchunked collection that holds those
-/// elements, and the result is written back to the chunks.
+/// Commands on chunked hashes, sets and sorted sets (docs/design/data-types.md). Most commands
+/// access only a few elements. Such a command runs on a temporary unchunked collection that holds
+/// those elements, and the result is written back to the chunks.
 extension AtomicCommand {
     /// Applies the command to a chunked hash, set or sorted set. If it needs chunks that are not
     /// loaded, they are listed in `StoredValue.missingChunks` and the reply must be ignored.

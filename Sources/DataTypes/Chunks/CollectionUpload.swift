@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// The sequence of atomic commands that writes a collection of any size from its text, as
-/// `grepvine restore` does (design decision 0066). The node splits each part into chunks.
+/// `grepvine restore` does (docs/design/data-types.md). The node splits each part into chunks.
 ///
 /// The first part replaces the key. Until the last part has arrived, the key has a short expiry, so
 /// that an interrupted upload leaves no partial collection behind.

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// A reader of the chunks in the proposer's own store. A command that finds its chunks there runs
-/// once, instead of being run again after each load (design decision 0091).
+/// once, instead of being run again after each load (docs/design/data-types.md).
 ///
 /// `@unchecked Sendable`: a reader belongs to one Paxos round, which runs on the node's thread.
 package final class LocalChunkReader: @unchecked Sendable {

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// The maximum value size as it applies to collections (design decision 0066). A collection is
+/// The maximum value size as it applies to collections (docs/design/data-types.md). A collection is
 /// split into chunks when it is written, so the limit applies to what cannot be split: an element.
 extension StoredValue {
     /// Explains why a node with this maximum value size cannot store the value; nil if it can.

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// The elements in some lines of a collection, decoded to the bytes that the client stored. Grep
-/// matches and indexes this form (design decision 0063).
+/// matches and indexes this form (docs/design/grep.md).
 ///
 /// A hash field is its name, a tab and its value, and a sorted set's member is followed by a tab
 /// and its score. A stream entry is its ID, fields and values, separated by tabs. Expiry times and

@@ -3,7 +3,7 @@ import GrepvineDocuments
 import GrepvineJSON
 
 /// The commands that read and change parts of a string that is JSON, with the replies of RedisJSON
-/// (docs/design/json-commands.md).
+/// (docs/design/data-types.md).
 enum JSONCommands {
     private typealias Context = AtomicCommand.Context
 

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// The atomic commands of get-or-compute (design decision 0096).
+/// The atomic commands of get-or-compute (docs/design/client.md).
 extension AtomicCommand {
     static let computeCommands: [CommandDefinition] = [
         .hidden(ComputeCommand.inspectName, write: false, computeHandler),

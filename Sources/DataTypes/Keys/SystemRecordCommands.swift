@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// The atomic commands that read and write a system record (design decision 0085). They fail on
-/// any other key, so a client or a script cannot hide a value with them.
+/// The atomic commands that read and write a system record (docs/design/jobs.md). They fail on any
+/// other key, so a client or a script cannot hide a value with them.
 extension AtomicCommand {
     static let systemReadName = "system.read"
     static let systemWriteName = "system.write"

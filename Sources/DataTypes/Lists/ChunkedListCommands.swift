@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// Commands on chunked lists (design decision 0048). Queue commands need only the ends of the list
-/// and occasionally the adjacent chunk. `ChunkedTableCommands.swift` handles hashes, sets and
+/// Commands on chunked lists (docs/design/data-types.md). Queue commands need only the ends of the
+/// list and occasionally the adjacent chunk. `ChunkedTableCommands.swift` handles hashes, sets and
 /// sorted sets.
 extension AtomicCommand {
     /// Applies the command to a chunked collection. Returns nil if the command needs no special

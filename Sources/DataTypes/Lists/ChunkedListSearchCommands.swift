@@ -1,7 +1,8 @@
 import GrepvineDistCore
 
 /// The commands that find or change an element anywhere in a chunked list. They visit the list part
-/// by part, stop as soon as they can, and rewrite only the parts that change (decision 0066).
+/// by part, stop as soon as they can, and rewrite only the parts that change
+/// (docs/design/data-types.md).
 extension AtomicCommand {
     /// Implements LSET, LINSERT, LREM and LPOS.
     func search(

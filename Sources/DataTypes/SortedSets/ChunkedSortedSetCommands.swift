@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Commands on chunked sorted sets (design decision 0049).
+/// Commands on chunked sorted sets (docs/design/data-types.md).
 extension AtomicCommand {
     /// Applies the command to the chunks that it accesses. Returns nil if it needs all members.
     func apply(

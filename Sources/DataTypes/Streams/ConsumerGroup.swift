@@ -77,8 +77,7 @@ extension ConsumerGroup {
 
     private static let space = UInt8(ascii: " ")
 
-    /// Decodes a group. In the format before design decision 0069, the text also has one line per
-    /// pending entry.
+    /// Decodes a group. In the older format, the text also has one line per pending entry.
     init?(_ text: [UInt8]) {
         let elements = CollectionTextCodec.decode(text)
         let ids = (elements.first?.value ?? []).split(separator: Self.space).map { StreamID($0) }

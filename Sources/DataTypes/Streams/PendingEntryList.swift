@@ -31,8 +31,9 @@ struct PendingEntry: Hashable, Sendable {
     }
 }
 
-/// The pending entries list of a consumer group, one line per entry in ID order (design decision
-/// 0069). The newest lines are stored under the stream's own key, and older ones in chunks.
+/// The pending entries list of a consumer group, one line per entry in ID order
+/// (docs/design/data-types.md). The newest lines are stored under the stream's own key, and older
+/// ones in chunks.
 ///
 /// A method that needs a chunk that is not loaded throws a `CommandFailure` with `missingChunks`.
 struct PendingEntryList: Hashable, Sendable {

@@ -66,9 +66,9 @@ struct StreamID: Hashable, Comparable, Sendable {
 /// entries follow it, each on a line that begins with `@` and the ID.
 ///
 /// The root record of a large stream holds only the newest entries and pending entries; older ones
-/// are in chunks (design decisions 0050 and 0069). Such a record starts with a line with the number
-/// of entry chunks, `trimmedInFirstChunk` and the number of chunks of each group. One line per
-/// chunk follows, in that order. These lines begin with a tab.
+/// are in chunks (docs/design/data-types.md). Such a record starts with a line with the number of
+/// entry chunks, `trimmedInFirstChunk` and the number of chunks of each group. One line per chunk
+/// follows, in that order. These lines begin with a tab.
 ///
 /// Entries are decoded on demand, so appending to a large stream does not parse the existing ones.
 struct StreamValue: Hashable, Sendable {

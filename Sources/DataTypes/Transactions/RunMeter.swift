@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// The time and memory that one run of a transaction has used, and their limits (design decision
-/// 0133). A run that exceeds a limit is discarded.
+/// The time and memory that one run of a transaction has used, and their limits
+/// (docs/design/data-types.md). A run that exceeds a limit is discarded.
 package struct RunMeter: Sendable {
     package enum Limit: Sendable { case time, reads, writes, allowance }
 

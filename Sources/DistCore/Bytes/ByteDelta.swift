@@ -1,4 +1,4 @@
-/// A byte string described by its difference from a base (design decision 0091).
+/// A byte string described by its difference from a base (docs/design/data-types.md).
 ///
 /// The encoding is a sequence of instructions. Each has three 32-bit numbers: the length of its
 /// literal, the number of bytes to skip in the base, and the number to copy from the base. The

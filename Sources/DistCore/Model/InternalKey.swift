@@ -1,5 +1,5 @@
 /// The key space of records that nodes create for themselves: chunks, commit records and system
-/// records (design decision 0062). Clients cannot name these keys.
+/// records (docs/design/data-types.md). Clients cannot name these keys.
 ///
 /// An internal key consists of the byte 0xFF, `grepvine`, a hash tag that selects the partition,
 /// and a suffix. A chunk's suffix is `c`, its name, `/` and the key of its collection.

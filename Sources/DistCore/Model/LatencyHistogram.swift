@@ -1,4 +1,4 @@
-/// A log-linear histogram of latencies in nanoseconds (design decision 0106). Only the first
+/// A log-linear histogram of latencies in nanoseconds (docs/design/node.md). Only the first
 /// observation allocates.
 package struct LatencyHistogram: Hashable, Sendable {
     package enum Resolution: Sendable {

@@ -3,7 +3,8 @@ package enum RecordKind: Sendable {
     case value, tombstone
 }
 
-/// How much of a full replica's reserved memory and disk space a write may use (decision 0065).
+/// How much of a full replica's reserved memory and disk space a write may use
+/// (docs/design/storage.md).
 package enum WriteAdmission: UInt8, Sendable {
     /// None of it.
     case ordinary

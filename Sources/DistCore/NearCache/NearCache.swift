@@ -1,5 +1,5 @@
 /// The decisions of a client's near cache: which reads it answers, which results it stores, and
-/// when it drops them (design decision 0098). The Swift client and the simulator both drive it.
+/// when it drops them (docs/design/client.md). The Swift client and the simulator both drive it.
 ///
 /// A hit is no older than any QUORUM write that was acknowledged `maxStaleness` earlier, nor than
 /// any result that was passed to `complete` (rule N1). All times are on the client's own clock.

@@ -1,5 +1,5 @@
-/// One step in changing a partition's owners (design decision 0070). It replaces, adds or removes
-/// one owner, or only lets the owners catch up with one another.
+/// One step in changing a partition's owners (docs/design/topology.md). It replaces, adds or
+/// removes one owner, or only lets the owners catch up with one another.
 package struct PartitionMove: Hashable, Sendable {
     /// The move that follows a removal if the partition does not get all of its replicas back.
     package static let catchUp = PartitionMove(source: nil, destination: nil)

@@ -1,4 +1,4 @@
-/// The sizes of quorums while owners change (design decisions 0070 and 0114).
+/// The sizes of quorums while owners change (docs/design/topology.md).
 extension Topology {
     /// The most established owners of the partition that may lack a write acknowledged at QUORUM.
     /// Any set of more owners has every such write.

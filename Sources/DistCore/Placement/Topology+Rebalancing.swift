@@ -1,4 +1,4 @@
-/// Moves of partitions between members (design decisions 0070 and 0071).
+/// Moves of partitions between members (docs/design/topology.md).
 extension Topology {
     /// The rebalance in progress; nil if there is none.
     package var plan: RebalancePlan? { rebalance.plan }

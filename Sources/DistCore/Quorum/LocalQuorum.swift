@@ -1,4 +1,4 @@
-/// The owners of a partition whose replies count at LOCAL_QUORUM (design decision 0073). A
+/// The owners of a partition whose replies count at LOCAL_QUORUM (docs/design/replication.md). A
 /// coordinator that has none for a request treats that level as QUORUM.
 package struct LocalQuorum: Hashable, Sendable {
     /// The partition's owners in the coordinator's zone.

@@ -1,5 +1,5 @@
-/// A request for one page of a chunked collection, which a node reassembles for a client (design
-/// decision 0057). It is sent as a read-only atomic command on the collection's key.
+/// A request for one page of a chunked collection, which a node reassembles for a client
+/// (docs/design/data-types.md). It is sent as a read-only atomic command on the collection's key.
 ///
 /// The *root* is the record under that key, which lists the chunks. Chunks are immutable, so all
 /// pages of one root form one version of the collection, and the node keeps no state between them.

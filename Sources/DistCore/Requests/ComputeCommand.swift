@@ -1,4 +1,4 @@
-/// A step of the Swift client's get-or-compute, sent as an atomic command (design decision 0096).
+/// A step of the Swift client's get-or-compute, sent as an atomic command (docs/design/client.md).
 ///
 /// The first three steps run on the key itself, and the version in their response is the key's. The
 /// others run on the key's *lease record*, a system record that names the holder of the lease or

@@ -1,4 +1,4 @@
-/// A linearizable read or compare-and-set of a system record (design decision 0085).
+/// A linearizable read or compare-and-set of a system record (docs/design/jobs.md).
 ///
 /// A system record is a small named value that the cluster keeps for itself, such as a job. It is
 /// replicated and persisted like any key. Clients cannot list or name it, and it is never evicted.

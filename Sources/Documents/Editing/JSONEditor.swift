@@ -1,7 +1,7 @@
 import GrepvineJSON
 
 /// A pass over a JSON text that changes some of its values and copies all other bytes
-/// (docs/design/json-commands.md).
+/// (docs/design/data-types.md).
 package struct JSONEditor {
     package enum Edit {
         /// The new value must be valid JSON.

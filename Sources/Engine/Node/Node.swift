@@ -70,9 +70,9 @@ package struct Node: ~Copyable {
     /// Agrees with the other owners on which tombstones they all hold, and purges those (rules
     /// T1–T5).
     var tombstoneGC: TombstoneGC
-    /// Compares the wall clocks of the members (design decision 0031).
+    /// Compares the wall clocks of the members (docs/design/membership.md).
     var clockSync = ClockSkewMonitor()
-    /// Exchanges settings and progress markers with the peers (design decision 0067).
+    /// Exchanges settings and progress markers with the peers (docs/design/topology.md).
     var reporter = MemberReporter()
     /// Keeps the gossip encryption keys in sync across the cluster (rule S6).
     var keyring = KeyringSync()

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 package import GrepvineReplication
 
 /// The requests of one connection whose replies are in its output buffer, and are not yet in the
-/// node's `OperationMetrics` (design decision 0106).
+/// node's `OperationMetrics` (docs/design/node.md).
 ///
 /// A front end has no clock, so it notes only when each request was read. The runtime supplies the
 /// end time when it writes the buffer. Requests of one operation that were read together share an

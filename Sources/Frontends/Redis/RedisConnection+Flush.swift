@@ -5,7 +5,7 @@ import GrepvineReplication
 import GrepvineServices
 
 /// A FLUSHDB in progress, which lists its database page by page at QUORUM and deletes the keys in
-/// transactions (rule C8, design decision 0117).
+/// transactions (rule C8, docs/design/deletion.md).
 struct DatabaseFlush {
     /// The request number of the command.
     let number: UInt64

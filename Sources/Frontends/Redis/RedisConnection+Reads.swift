@@ -5,7 +5,7 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// Starts the reads of all read-only commands on the node's fast path, which replies through
-/// `FastPathReplies` (design decision 0093).
+/// `FastPathReplies` (docs/design/replication.md).
 extension RedisConnection {
     /// Starts read `index` of a command. Returns false, without side effects, if the read must be
     /// submitted as a `Request`.

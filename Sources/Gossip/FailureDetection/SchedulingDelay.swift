@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// The longest time by which this node's timers have recently been late.
 ///
 /// Lifeguard's local health rises only after probes have failed. Late timers show a shortage of CPU
-/// time before that (docs/design/slow-nodes.md).
+/// time before that (docs/design/membership.md).
 struct SchedulingDelay: Sendable {
     /// A delay is remembered for one to two periods.
     private static let period = Duration.seconds(10)

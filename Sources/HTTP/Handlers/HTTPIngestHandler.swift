@@ -6,7 +6,7 @@ import GrepvineReplication
 import GrepvineServices
 import GrepvineTransport
 
-/// The handler of `POST /v1/ingest` (design decision 0080). It splits the body into batches, and
+/// The handler of `POST /v1/ingest` (docs/design/jobs.md). It splits the body into batches, and
 /// reads no further while `maxBatchesInFlight` of them wait for their writes.
 struct HTTPIngestHandler: HTTPHandler {
     static let maxParameterLength = 1024

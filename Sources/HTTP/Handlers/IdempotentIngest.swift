@@ -4,7 +4,7 @@ import GrepvineReplication
 import GrepvineServices
 import GrepvineTransport
 
-/// The steps that an `Idempotency-Key` adds to an ingest request (design decision 0080).
+/// The steps that an `Idempotency-Key` adds to an ingest request (docs/design/jobs.md).
 ///
 /// The body is held and hashed first. A system record then fixes the hash and the stem of generated
 /// keys, before any document is written, and gets the counts after the last one. Every attempt that

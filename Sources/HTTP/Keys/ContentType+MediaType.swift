@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The mapping between media types and the tag of a record (design decision 0079).
+/// The mapping between media types and the tag of a record (docs/design/front-ends.md).
 extension ContentType {
     private static let textSubtypes: Set<Substring> = [
         "xml", "yaml", "x-yaml", "toml", "javascript", "x-ndjson", "jsonl", "sql", "x-sh",

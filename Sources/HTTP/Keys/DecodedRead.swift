@@ -3,7 +3,7 @@ import GrepvineReports
 import GrepvineSearch
 
 /// The steps from the response to a get to the decoded value, for HTTP and MCP. A chunked
-/// collection is reassembled first (design decision 0057).
+/// collection is reassembled first (docs/design/data-types.md).
 struct DecodedRead: Sendable {
     enum Step {
         case send(Request)

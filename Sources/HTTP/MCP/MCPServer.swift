@@ -2,8 +2,8 @@ import GrepvineDistCore
 package import GrepvineJSON
 import GrepvineTransport
 
-/// The Model Context Protocol without I/O (design decision 0112). It keeps no session, so a client
-/// may open with `server/discover`, with `initialize`, or with a call.
+/// The Model Context Protocol without I/O (docs/design/front-ends.md). It keeps no session, so a
+/// client may open with `server/discover`, with `initialize`, or with a call.
 package struct MCPServer: Sendable {
     /// The work that one message causes.
     package enum Action: Sendable {

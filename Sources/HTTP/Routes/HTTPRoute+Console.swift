@@ -4,8 +4,8 @@ import GrepvineReplication
 import GrepvineTransport
 
 extension HTTPRoute {
-    /// The files of the web console (design decision 0113). They hold no data and are the same for
-    /// everybody, so they need no credentials. Only the page's script reads the query string.
+    /// The files of the web console (docs/design/front-ends.md). They hold no data and are the same
+    /// for everybody, so they need no credentials. Only the page's script reads the query string.
     static let console: [HTTPRoute] = [
         consoleRoute("/", "redirectRoot") { _ in .redirect },
         consoleRoute("/ui", "redirectConsole") { _ in .redirect },

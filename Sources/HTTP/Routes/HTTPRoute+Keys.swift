@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineJSON
 
 extension HTTPRoute {
-    /// The routes that read, write and list keys (design decision 0079).
+    /// The routes that read, write and list keys (docs/design/front-ends.md).
     static let keys = [listKeys, getKey, putKey, patchKey, deleteKey, describeFolder]
 
     private static let keyPath = "/v1/keys/{key}"

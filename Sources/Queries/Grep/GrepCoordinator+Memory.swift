@@ -3,7 +3,7 @@ package import GrepvineReplication
 import GrepvineScan
 import GrepvineSearch
 
-/// The memory of greps (design decision 0131).
+/// The memory of greps (docs/design/node.md).
 ///
 /// Each request for a batch carries an allowance. A replica whose next hit is larger discards it
 /// and reports its size, and the coordinator reserves that before it asks again. One holder covers

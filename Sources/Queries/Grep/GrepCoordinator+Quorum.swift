@@ -3,7 +3,7 @@ import GrepvineReplication
 import GrepvineScan
 import GrepvineStorage
 
-/// Grep at QUORUM (rule G5, design decision 0082).
+/// Grep at QUORUM (rule G5, docs/design/grep.md).
 ///
 /// A read quorum of each partition is searched, so one of the replicas has every acknowledged
 /// write. A replica that does not report a hit may have a newer version that does not match, so the

@@ -50,7 +50,7 @@ extension GrepCoordinator {
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
         streams[id] = stream
         // A scan that is limited by memory bandwidth takes as long for a third of a node's
-        // partitions as for all, so dividing it would multiply the work (design decision 0139).
+        // partitions as for all, so dividing it would multiply the work (docs/design/grep.md).
         let prefersLocal =
             !context.configuration.indexesForGrep && hasPrefilter && query.grouping == nil
             && !query.filter.examinesContent && maxBytes(for: query, context) == nil

@@ -24,10 +24,10 @@ struct PendingFlush {
     var deadline: Instant
 }
 
-/// Coordinates FLUSHALL without writing tombstones (design decision 0035). A flush sets the purge
-/// horizon to a timestamp up to which all owners treat every record as deleted (rule T4). An owner
-/// that misses the flush learns that timestamp from its peers later and then drops its records
-/// (rule T5).
+/// Coordinates FLUSHALL without writing tombstones (docs/design/deletion.md). A flush sets the
+/// purge horizon to a timestamp up to which all owners treat every record as deleted (rule T4). An
+/// owner that misses the flush learns that timestamp from its peers later and then drops its
+/// records (rule T5).
 package struct FlushCoordinator {
     private var pending: [UInt64: PendingFlush] = [:]
 

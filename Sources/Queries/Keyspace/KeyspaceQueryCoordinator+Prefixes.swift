@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineReplication
 import GrepvineStorage
 
-/// Pages of a SCAN that is restricted to prefixes (design decision 0089).
+/// Pages of a SCAN that is restricted to prefixes (docs/design/grep.md).
 ///
 /// Such a page may span all partitions, so their owners list them in parallel. This node fills its
 /// share first, which shows how many partitions make a page, and asks the other owners for the

@@ -29,7 +29,7 @@ struct QuorumPage {
     }
 }
 
-/// The listings of transactions and FLUSHDB (design decision 0117).
+/// The listings of transactions and FLUSHDB (docs/design/deletion.md).
 extension KeyspaceQueryCoordinator {
     /// Replies with a page of the selected keys that includes every key acknowledged at QUORUM. It
     /// can also contain deleted keys, and keys that only share one of the prefixes.

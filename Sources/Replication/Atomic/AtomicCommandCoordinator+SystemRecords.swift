@@ -2,7 +2,7 @@ import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// Requests for system records, which run as atomic commands (design decision 0085).
+/// Requests for system records, which run as atomic commands (docs/design/jobs.md).
 extension AtomicCommandCoordinator {
     /// The bytes of the memory limit for each record that a node may hold; none can be evicted.
     private static let memoryPerSystemRecord = 2048
@@ -13,7 +13,7 @@ extension AtomicCommandCoordinator {
         (context.limits.maxMemory ?? .max) / Self.memoryPerSystemRecord
     }
 
-    /// Starts a step of get-or-compute, on the key or on its lease record (design decision 0096).
+    /// Starts a step of get-or-compute, on the key or on its lease record (docs/design/client.md).
     /// "Not found" results leave room for idempotency keys, and those leave room for leases.
     package mutating func start(
         compute command: AtomicCommand, on key: Key, _ id: RequestID, until end: Instant,

@@ -2,7 +2,7 @@ import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// Reassembly of chunked collections for clients (design decision 0057).
+/// Reassembly of chunked collections for clients (docs/design/data-types.md).
 extension CollectionPageRequest {
     /// The page size limit in bytes on a node that has spilled values to disk. Loading a spilled
     /// chunk blocks the event loop, so other clients get their turn between small pages.

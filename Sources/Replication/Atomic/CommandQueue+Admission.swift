@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// Batching on full replicas (design decision 0065). A round writes one result for all of its
+/// Batching on full replicas (docs/design/storage.md). A round writes one result for all of its
 /// commands, so a pop that shares a round with a push would be rejected with it.
 extension CommandQueue {
     /// Returns the number of waiting commands that form the next round. If space is short, they all

@@ -2,7 +2,7 @@ import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// The garbage collector for chunks that no collection references (design decision 0062).
+/// The garbage collector for chunks that no collection references (docs/design/data-types.md).
 ///
 /// Atomic commands and transactions delete the chunks that they drop. The collector deletes the
 /// others: at once when a root is deleted, overwritten or has expired, and by a periodic scan when

@@ -2,8 +2,8 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// The chunk reads and writes of one Paxos round on a chunked collection (design decisions 0048 and
-/// 0049).
+/// The chunk reads and writes of one Paxos round on a chunked collection
+/// (docs/design/data-types.md).
 struct PaxosRoundChunkState {
     /// The result of the Paxos phase 1 read of the collection's main record, which lists its
     /// chunks. It is saved while the chunks are being loaded.

@@ -2,7 +2,7 @@ import GrepvineDataTypes
 package import GrepvineDistCore
 
 /// The chunks that the proposer must not delete yet, because a client is reading their collection
-/// page by page (design decision 0057).
+/// page by page (docs/design/data-types.md).
 ///
 /// Without pins, a collection whose last chunk is replaced faster than a client reads all pages
 /// could never be read. A pinned chunk that its collection drops is left to the orphan collector.

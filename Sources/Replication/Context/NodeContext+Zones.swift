@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineGossip
 
 /// Queries about zones. The topology's record of a member's zone counts, not the member's current
-/// `--zone`, because the replicas were placed by it (design decision 0073).
+/// `--zone`, because the replicas were placed by it (docs/design/replication.md).
 extension NodeContext {
     /// This node's zone; empty if it has none or is not a member.
     var zone: String { topology?.member(id)?.zone ?? "" }

@@ -1,5 +1,6 @@
-/// The time for which the event loop may start slow work before it polls again (design decision
-/// 0132). Times are in nanoseconds, because arithmetic on a `Duration` is too slow here.
+/// The time for which the event loop may start slow work before it polls again
+/// (docs/design/node.md). Times are in nanoseconds, because arithmetic on a `Duration` is too slow
+/// here.
 package struct TimeSlice {
     package static let length: Int64 = 5_000_000
     /// The size in bytes up to which a command or a value is quick to process.

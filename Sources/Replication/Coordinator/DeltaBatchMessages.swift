@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// `deltaBatch`: an `acceptBatch` in which each value is a difference from a *base*, a record that
-/// the replica probably stores (design decision 0091). The replica rebuilds each record, so it
+/// the replica probably stores (docs/design/data-types.md). The replica rebuilds each record, so it
 /// stores and compares complete records.
 enum DeltaBatchMessage {
     /// The part of an item that follows its ID. Its byte strings point into a frame.

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// State of a client's read on the fast path (design decision 0040).
+/// State of a client's read on the fast path (docs/design/replication.md).
 struct PendingFastRead {
     let request: RequestID
     let hash: KeyHash

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// State of a QUORUM write on the fast path (design decision 0040).
+/// State of a QUORUM write on the fast path (docs/design/replication.md).
 package struct PendingFastWrite {
     /// The operation that a write belongs to.
     enum Role {

@@ -2,8 +2,8 @@ package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The fast path for reads (design decision 0040). One replica supplies the value, which is this
-/// node if it owns the key. As many others as the consistency level requires return only their
+/// The fast path for reads (docs/design/replication.md). One replica supplies the value, which is
+/// this node if it owns the key. As many others as the consistency level requires return only their
 /// version. On any disagreement, the read restarts on the general path.
 extension ReadPath {
     /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must

@@ -7,7 +7,7 @@ import GrepvineTransport
 /// from the others, and repairs stale replicas.
 package struct ReadPath: ~Copyable {
     /// The fast-path reads in flight, with their keys. A client's read stays here as long as the
-    /// queried replicas reply and agree (design decision 0040).
+    /// queried replicas reply and agree (docs/design/replication.md).
     var fastPath: FastPathRequestQueue<PendingFastRead>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = ReplicaPrefetchBatch()

@@ -50,7 +50,7 @@ extension WritePath {
     }
 
     /// Returns the difference between a value and the local record under the key `base`, if that is
-    /// worth sending instead of the value (design decision 0091).
+    /// worth sending instead of the value (docs/design/data-types.md).
     private static func delta(
         _ value: UnsafeRawBufferPointer, against base: Key, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica

@@ -2,8 +2,8 @@ package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The fast path for writes (design decision 0040). The writes of one event loop iteration go to
-/// each replica in one frame and are acknowledged in one frame. After anything but a timely
+/// The fast path for writes (docs/design/replication.md). The writes of one event loop iteration go
+/// to each replica in one frame and are acknowledged in one frame. After anything but a timely
 /// acknowledgement, a write continues on the general path.
 extension WritePath {
     /// Maximum value size on the fast path, in bytes. Larger values gain nothing from batching.

@@ -24,7 +24,7 @@ struct MissedRecords {
 }
 
 /// Retires fast-path writes that have reached their quorum without a replica, and leaves hints for
-/// that replica (rule H1, design decision 0093).
+/// that replica (rule H1, docs/design/replication.md).
 extension WritePath {
     /// Retires a write once its outcome is reported and no acknowledgement is outstanding.
     @inline(__always)

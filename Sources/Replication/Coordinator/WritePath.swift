@@ -6,7 +6,7 @@ import GrepvineStorage
 /// the consistency level is met.
 package struct WritePath: ~Copyable {
     /// The fast-path writes in flight, with their records. A client's QUORUM write stays here as
-    /// long as a quorum is reachable and no replica rejects it (design decisions 0040 and 0093).
+    /// long as a quorum is reachable and no replica rejects it (docs/design/replication.md).
     package var fastPath: FastPathRequestQueue<PendingFastWrite>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = ReplicaPrefetchBatch()

@@ -15,8 +15,8 @@ package struct ClockSkewMonitor {
     package init() {}
 }
 
-/// Members follow the time of the majority, so the cluster tolerates a wrong clock (design decision
-/// 0031).
+/// Members follow the time of the majority, so the cluster tolerates a wrong clock
+/// (docs/design/membership.md).
 extension ClockSkewMonitor {
     /// Interval between time requests to each peer.
     private static let pollInterval = Duration.seconds(1)

@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 
 /// A node's estimate of the cluster's time: its own wall clock while a majority of members agree
-/// with it, and otherwise the majority's time. A single wrong clock therefore does no harm (design
-/// decision 0031).
+/// with it, and otherwise the majority's time. A single wrong clock therefore does no harm
+/// (docs/design/membership.md).
 ///
 /// Between readings of peer clocks, time advances with the monotonic clock, which neither an
 /// operator nor NTP can step. A step of the local wall clock is followed only after a majority has

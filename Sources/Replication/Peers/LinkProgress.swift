@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// The observed backlog of this node's two connections with a peer (design decision 0115).
+/// The observed backlog of this node's two connections with a peer (docs/design/replication.md).
 ///
 /// A connection delivers its frames in order, so a reply shows that all earlier requests have
 /// arrived, and so have the replies that the peer gave to them.

@@ -143,8 +143,8 @@ extension NodeContext {
     }
 }
 
-/// Replica lag: the age of the oldest write that this node knows a peer to have missed (design
-/// decision 0106).
+/// Replica lag: the age of the oldest write that this node knows a peer to have missed
+/// (docs/design/node.md).
 extension NodeContext {
     /// Updates the time of a peer's oldest missed write. Hints carry their age. When they are
     /// dropped in favour of anti-entropy, the time of the previous call remains until the repair is

@@ -8,7 +8,7 @@ package protocol DecodablePeerMessage {
     static var kind: PeerMessageKind { get }
 
     /// Decodes a frame body; nil if it is malformed. Bytes after the last field are skipped where
-    /// that is safe, so that a later release can append fields (design decision 0124).
+    /// that is safe, so that a later release can append fields (docs/design/front-ends.md).
     init?(decoding body: UnsafeRawBufferPointer)
 
     func encoded() -> [UInt8]

@@ -1,5 +1,5 @@
 /// The type of a message between nodes. The raw values are part of the wire format and are never
-/// reused. Each item of a batch starts with its 8-byte request ID (design decision 0040).
+/// reused. Each item of a batch starts with its 8-byte request ID (docs/design/replication.md).
 package enum PeerMessageKind: UInt8, CaseIterable {
     case write = 32
     case writeReply = 33

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// Returns each large collection to its newest complete version after a power failure (design
-/// decision 0116).
+/// Returns each large collection to its newest complete version after a power failure
+/// (docs/design/storage.md).
 extension LocalReplica {
     /// Withholds a record from a peer if it may belong to a change that was partly lost. Returns
     /// false if the record must be merged as usual.

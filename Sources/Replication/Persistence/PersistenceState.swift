@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// State of this node's write-ahead log and checkpoint (design decision 0038).
+/// State of this node's write-ahead log and checkpoint (docs/design/storage.md).
 ///
 /// `LocalReplica` owns this value and passes in the records, horizons and promises to log or load.
 struct PersistenceState {

@@ -2,8 +2,8 @@ import GrepvineDataTypes
 import GrepvineDistCore
 
 /// The records that a replica keeps out of its store while it recovers from a power failure,
-/// because they would replace its last complete version of a large collection (design decision
-/// 0116): roots whose chunks it lacks, and the tombstones of chunks.
+/// because they would replace its last complete version of a large collection
+/// (docs/design/storage.md): roots whose chunks it lacks, and the tombstones of chunks.
 ///
 /// All owners may have lost the rest of the change to which such a record belongs. Recovery shows
 /// whether they have.

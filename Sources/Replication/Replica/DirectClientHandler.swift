@@ -3,8 +3,8 @@ import GrepvineGossip
 import GrepvineStorage
 package import GrepvineTransport
 
-/// Serves replica reads and writes to clients that coordinate their own quorums (design decisions
-/// 0008 and 0053).
+/// Serves replica reads and writes to clients that coordinate their own quorums
+/// (docs/design/client.md).
 package struct DirectClientHandler {
     /// The result of handling one frame.
     package enum Progress: Equatable {

@@ -100,7 +100,7 @@ extension LocalReplica {
         }
     }
 
-    /// Writes all records of a transaction or none (design decision 0061). The node must be the
+    /// Writes all records of a transaction or none (docs/design/storage.md). The node must be the
     /// only member of its cluster. Returns the reason if nothing was written.
     mutating func writeLocally(
         batch records: [Record], _ admission: WriteAdmission, _ context: inout NodeContext

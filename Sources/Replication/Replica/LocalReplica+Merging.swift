@@ -154,7 +154,7 @@ extension LocalReplica {
     }
 
     /// Whether a write at or below the purge horizon repeats the stored version, or evicts it at a
-    /// time after the horizon (design decision 0135).
+    /// time after the horizon (docs/design/deletion.md).
     func mayPassHorizon(_ record: RecordView, _ hash: KeyHash) -> Bool {
         let stored = store.find(record.key, hash)?.version
         return stored == record.version

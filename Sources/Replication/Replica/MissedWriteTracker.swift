@@ -2,7 +2,8 @@ import GrepvineDistCore
 
 /// Tracks the partitions in which this replica may lack acknowledged writes because it was down,
 /// paused or full. Quorum operations tolerate this. Single-replica queries such as grep use another
-/// owner until a comparison shows that this replica has caught up (rule G2, design decision 0046).
+/// owner until a comparison shows that this replica has caught up (rule G2,
+/// docs/design/replication.md).
 struct MissedWriteTracker {
     /// The period in which a partition may have missed writes, and the progress in catching up.
     private struct Gap {

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// One node's share of `grepvine compact` (docs/design/erasure.md).
+/// One node's share of `grepvine compact` (docs/design/jobs.md).
 ///
 /// The node waits until earlier deletions have taken effect in its store, rewrites the store, and
 /// has the old files deleted. A stage that stalls is abandoned and reported, so the work ends.

@@ -2,9 +2,9 @@ package import GrepvineDistCore
 package import GrepvineStorage
 import GrepvineTransport
 
-/// A buffer of replies to Redis reads and SET commands that completed on the fast path (design
-/// decision 0040). The runtime delivers them to the connections. These are most of a node's
-/// replies, so their records are stored contiguously, without an allocation per reply.
+/// A buffer of replies to Redis reads and SET commands that completed on the fast path
+/// (docs/design/replication.md). The runtime delivers them to the connections. These are most of a
+/// node's replies, so their records are stored contiguously, without an allocation per reply.
 package struct FastPathReplies: ~Copyable {
     package enum Kind: BitwiseCopyable {
         case ok

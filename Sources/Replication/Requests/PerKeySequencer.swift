@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 
-/// Executes a connection's requests for the same key in order (design decision 0032).
+/// Executes a connection's requests for the same key in order (docs/design/replication.md).
 ///
 /// Each pair of connection and key has a queue, and a request starts only when the previous one in
 /// its queue has its reply. Requests for other keys do not wait.

@@ -13,8 +13,8 @@ package struct ReplySizeEstimator {
 
     package init() {}
 
-    /// Whether a read of the key may find a chunked collection (design decision 0048), as far as
-    /// this node knows. Also true while the same connection has a request for the key in flight,
+    /// Whether a read of the key may find a chunked collection (docs/design/data-types.md), as far
+    /// as this node knows. Also true while the same connection has a request for the key in flight,
     /// which may grow the collection.
     package func mayBeChunked(
         _ key: UnsafeRawBufferPointer, readBy session: UInt64, _ context: borrowing NodeContext,

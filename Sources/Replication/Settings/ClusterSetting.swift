@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// A setting that has one value in the whole cluster (design decision 0072). The topology stores
+/// A setting that has one value in the whole cluster (docs/design/topology.md). The topology stores
 /// the value as text, and each node copies it to its `NodeConfiguration`.
 ///
 /// The replication factor and the weights are not in this table. They decide the placement, and so

@@ -164,8 +164,7 @@ public struct NodeConfiguration: Sendable {
         case repliesBeforePersist
         /// A closed connection keeps its part of the `MemoryBudget` (violates W6).
         case unreleasedClientMemory
-        /// A single node writes the keys of a transaction one by one (violates design decision
-        /// 0061).
+        /// A single node writes the keys of a transaction one by one (see docs/design/storage.md).
         case unbatchedTransactions
         /// MSET and DEL write their keys separately (violates atomicity).
         case separateWrites
@@ -186,7 +185,7 @@ public struct NodeConfiguration: Sendable {
         /// A purge round ends before its participants have it on disk (violates T4).
         case unsyncedPurges
         /// The chunks of a deleted, overwritten or expired collection are never collected (violates
-        /// design decision 0062).
+        /// docs/design/data-types.md).
         case leakedChunks
         /// A record that another owner lacks is treated as deleted, although no tombstone exists.
         case absenceDeletes

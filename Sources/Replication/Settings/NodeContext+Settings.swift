@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineDocuments
 
-/// Applies the cluster settings to this node (design decision 0072).
+/// Applies the cluster settings to this node (docs/design/topology.md).
 extension NodeContext {
     /// Copies the values of a topology that was just adopted to the configuration, and logs the
     /// flags that they override.

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The settings of one member that affect data on the other members (design decision 0067).
+/// The settings of one member that affect data on the other members (docs/design/topology.md).
 struct MemberSettings: Equatable {
     var eviction: Eviction
     /// The memory limit in bytes; nil for none.

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// The register that holds the cluster's topology (rule P3, design decision 0071).
+/// The register that holds the cluster's topology (rule P3, docs/design/topology.md).
 ///
 /// Each epoch is one instance of Paxos (Lamport, "Paxos Made Simple", 2001), whose acceptors are
 /// the council of the epoch before. Any node may propose, so a proposal is a compare-and-set on the

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 
-/// The read behind WATCH (rule C9, design decision 0117).
+/// The read behind WATCH (rule C9, docs/design/deletion.md).
 extension ReadPath {
     /// How far the timestamp of a write that begins now can be behind this node's time: the largest
     /// offsets of both clocks.

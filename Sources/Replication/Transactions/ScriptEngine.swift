@@ -1,8 +1,8 @@
 package import GrepvineDataTypes
 package import GrepvineDistCore
 
-/// An interpreter for EVAL scripts (design decision 0057). It must be deterministic: a node runs a
-/// script again whenever the script needs a key that has not been read yet. No run may
+/// An interpreter for EVAL scripts (docs/design/data-types.md). It must be deterministic: a node
+/// runs a script again whenever the script needs a key that has not been read yet. No run may
 /// affect another.
 package protocol ScriptEngine: AnyObject {
     /// Runs a script with `KEYS` and `ARGV`. A script that raises an error leaves `transaction`

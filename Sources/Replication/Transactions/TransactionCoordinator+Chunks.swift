@@ -1,8 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// The chunk reads and writes of one attempt of a transaction (design decision 0062). Chunks are
-/// immutable, so a transaction locks only their collection. New chunks are stored before the
+/// The chunk reads and writes of one attempt of a transaction (docs/design/data-types.md). Chunks
+/// are immutable, so a transaction locks only their collection. New chunks are stored before the
 /// transaction commits, and dropped ones are deleted afterwards.
 struct TransactionChunkState {
     /// The keys of the chunks that a quorum does not have, and whether each was evicted.

@@ -3,7 +3,7 @@ package import GrepvineDistCore
 import GrepvineStorage
 
 /// The write phase of a transaction: it reserves memory on the owners, stores the commit record and
-/// then writes the keys (design decision 0061).
+/// then writes the keys (docs/design/atomic-commands.md).
 extension TransactionCoordinator {
     /// Starts the write phase of a transaction that has executed.
     mutating func beginWriting(

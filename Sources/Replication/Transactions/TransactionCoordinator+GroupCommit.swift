@@ -7,8 +7,9 @@ struct TransactionFollower {
     var reply = CommandReply.null
 }
 
-/// Group commit (design decision 0092). A transaction that starts an attempt also locks the keys of
-/// the transactions that wait only for it, executes them in order and writes the combined result.
+/// Group commit (docs/design/atomic-commands.md). A transaction that starts an attempt also locks
+/// the keys of the transactions that wait only for it, executes them in order and writes the
+/// combined result.
 ///
 /// Followers stay in the `TransactionQueue`, behind their leader. A follower that is dropped from
 /// its group before anything is written therefore starts later like any other transaction.

@@ -47,7 +47,7 @@ extension RunningTransaction {
     }
 }
 
-/// The limits on the time and memory of transactions (design decision 0133).
+/// The limits on the time and memory of transactions (docs/design/data-types.md).
 extension TransactionCoordinator {
     /// Ends a transaction that has exceeded a limit before it has written anything. If it only
     /// lacks memory, it starts again with a reservation.

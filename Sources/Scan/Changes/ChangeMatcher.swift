@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineSearch
 
-/// Matches changed documents against the queries of followed greps (design decision 0111).
+/// Matches changed documents against the queries of followed greps (docs/design/change-feed.md).
 ///
 /// One pass over each document finds the queries that may match it. Each of those then searches its
 /// candidates in a job of its own. Jobs are scheduled in a multilevel feedback queue: a job that

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// Counts the hits of a search in the groups of a `GrepGrouping` (design decision 0136).
+/// Counts the hits of a search in the groups of a `GrepGrouping` (docs/design/grep.md).
 struct HitCounter {
     var table: CountTable
     private var block: [UInt8] = []

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineDocuments
 
 /// Evaluates one query or condition on one document, within a limit on its work. This type defines
-/// the meaning of paths (docs/design/json-paths.md). The document must outlive the evaluator.
+/// the meaning of paths (docs/design/documents.md). The document must outlive the evaluator.
 final class JSONEvaluator {
     /// A limit was reached, or a string could not be decoded.
     private struct Untestable: Error {}

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// Selects keys by a query's prefix, database and globs (decision 0120). A glob is a pattern of
-/// KEYS for the name within a database, and the last one that matches decides.
+/// Selects keys by a query's prefix, database and globs (docs/design/grep.md). A glob is a pattern
+/// of KEYS for the name within a database, and the last one that matches decides.
 package struct KeySelector: Sendable {
     private let prefix: [UInt8]
     /// The only database whose keys are selected; nil for all.

@@ -1,7 +1,7 @@
 import CVectors
 import GrepvineDistCore
 
-/// Consecutive bytes of case-folded text, by which an index selects (design decision 0138).
+/// Consecutive bytes of case-folded text, by which an index selects (docs/design/grep.md).
 ///
 /// A trigram selects blocks. A line feed in it represents the start or end of a line. The trigram
 /// after `:` or `=` also forms two value grams, because a pattern often has few bytes of a value. A

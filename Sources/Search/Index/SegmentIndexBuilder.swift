@@ -1,4 +1,4 @@
-/// Builds the trigram index of a segment (design decisions 0086 and 0138).
+/// Builds the trigram index of a segment (docs/design/grep.md).
 ///
 /// The index maps trigrams to blocks. Each document is a block, numbered by its position in key
 /// order. A large value is instead divided into slices of about `sliceSize` bytes, whose blocks

@@ -1,5 +1,5 @@
 /// The encoded sections of a segment's trigram index. All integers are little-endian, and the
-/// storage layer adds a checksum to each section (docs/internals/storage.md).
+/// storage layer adds a checksum to each section (docs/reference/file-formats.md).
 package struct SegmentIndexParts: Hashable, Sendable {
     /// Nine 32-bit fields: bytes covered, the numbers of documents and slices, the digest of the
     /// case-folding table, an eighth of the covered records' original size, `termBits`,

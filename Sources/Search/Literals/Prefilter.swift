@@ -1,6 +1,6 @@
 import CTeddy
 
-/// An immutable scanner for the bytes that every match must contain (design decision 0139).
+/// An immutable scanner for the bytes that every match must contain (docs/design/grep.md).
 ///
 /// It follows Teddy, the algorithm of Hyperscan and ripgrep: byte shuffles test a few offsets of
 /// eight sequences at once, and only the places that pass are compared in full. The offsets are

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// A changing set of queries, with a shared prefilter that finds those that may match a document
-/// (design decision 0111). It never omits a query that has a hit.
+/// (docs/design/change-feed.md). It never omits a query that has a hit.
 ///
 /// Queries with required literals share a `LiteralSetScanner`, and other small patterns share a
 /// `PatternUnion`. The rest, such as inverted searches and those of key names, are candidates for

@@ -1,8 +1,8 @@
 import Glibc
 
-/// A preallocated file that holds disk space for removing data from a full disk (design decision
-/// 0065). A removal appends to the log, and so does the compaction that frees the space afterwards.
-/// `CheckpointReserve` keeps a second such file.
+/// A preallocated file that holds disk space for removing data from a full disk
+/// (docs/design/storage.md). A removal appends to the log, and so does the compaction that frees
+/// the space afterwards. `CheckpointReserve` keeps a second such file.
 final class DiskReserve {
     private let fileName: String
     private let directory: String

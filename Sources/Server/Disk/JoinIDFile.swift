@@ -3,7 +3,7 @@ import GrepvineReplication
 
 /// The `join-id` file of a data directory, which holds the `--join-id` under which the node was
 /// last a member. It distinguishes a restart by a supervisor from a new start by an operator
-/// (design decision 0105).
+/// (docs/design/membership.md).
 struct JoinIDFile {
     private static let name = "join-id"
     private let directory: String

@@ -2,8 +2,9 @@ import Glibc
 import GrepvineDistCore
 
 /// The list of log files that are newer than the checkpoint, stored in `records/new-files`. The
-/// checkpoint and this list together name every file that a restarting node must find (design
-/// decision 0060). Without a valid list, a node that did not shut down cleanly recovers first.
+/// checkpoint and this list together name every file that a restarting node must find
+/// (docs/design/storage.md). Without a valid list, a node that did not shut down cleanly recovers
+/// first.
 final class NewFileList {
     static let fileName = "new-files"
     static let magic = Array("GRVNEWF1".utf8)

@@ -1,7 +1,7 @@
 import GrepvineTransport
 import Synchronization
 
-/// Lends a node to other threads while its event loop sleeps in the poller (design decision 0099).
+/// Lends a node to other threads while its event loop sleeps in the poller (docs/design/client.md).
 ///
 /// At most one thread is inside at a time, and none while the gate is closed. The lock orders their
 /// accesses with those of the event loop.

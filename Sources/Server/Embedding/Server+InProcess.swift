@@ -6,7 +6,7 @@ import GrepvineReplication
 import GrepvineTransport
 import Synchronization
 
-/// Clients in the node's own process (design decision 0099).
+/// Clients in the node's own process (docs/design/client.md).
 extension Server {
     /// Creates and starts a client that reaches this node without a socket, and the other nodes
     /// over the network.

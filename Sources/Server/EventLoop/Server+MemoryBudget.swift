@@ -3,7 +3,7 @@ import GrepvineEngine
 import GrepvineReplication
 import GrepvineTransport
 
-/// Enforcement of the `MemoryBudget` on client connections (design decision 0131).
+/// Enforcement of the `MemoryBudget` on client connections (docs/design/node.md).
 extension Server {
     /// Counts what a client's connection holds.
     @inline(__always)

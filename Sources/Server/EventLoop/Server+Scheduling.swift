@@ -76,7 +76,7 @@ extension Server {
         enqueue(session, in: &throttledSessions)
     }
 
-    /// Whether sessions or the node wait only for a time slice (design decision 0132).
+    /// Whether sessions or the node wait only for a time slice (docs/design/node.md).
     var hasBacklog: Bool {
         !node.context.slice.deferred.isEmpty || !throttledSessions.isEmpty && node.canAcceptRequests
     }

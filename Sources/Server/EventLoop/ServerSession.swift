@@ -308,7 +308,7 @@ final class ServerSession {
         if http != nil { return !isClosing && connection.input.count < Self.maxInputWhileBlocked }
         if wantsInput { return true }
         // Many Redis libraries send an entire pipeline before they read any reply, and would
-        // otherwise deadlock (design decision 0024).
+        // otherwise deadlock (docs/design/node.md).
         if resp != nil, !isClosing, connection.output.isBacklogged {
             return connection.input.count < connection.inputLimit
         }

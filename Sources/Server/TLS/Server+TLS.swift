@@ -4,7 +4,7 @@ import GrepvineHTTP
 import GrepvineReplication
 import GrepvineTransport
 
-/// TLS on accepted connections, and the reloading of certificates (design decision 0074).
+/// TLS on accepted connections, and the reloading of certificates (docs/design/front-ends.md).
 extension Server {
     /// How long a client may take for the TLS handshake, unless the client timeout is shorter.
     private static let tlsHandshakeTimeout = Duration.seconds(10)

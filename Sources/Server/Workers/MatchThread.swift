@@ -3,8 +3,8 @@ import GrepvineScan
 import GrepvineTransport
 
 /// Worker thread that matches changed documents for followed greps. It is separate from the search
-/// thread, so that neither waits for the other (design decision 0111), and it starts with the first
-/// command.
+/// thread, so that neither waits for the other (docs/design/change-feed.md), and it starts with the
+/// first command.
 final class MatchThread: @unchecked Sendable {
     // Sendable: only the node's thread uses `worker`; everything else is shared through mailboxes.
     /// The mailboxes need no capacity: a node has a limited number of followers, and each is in one

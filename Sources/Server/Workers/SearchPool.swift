@@ -3,7 +3,7 @@ import GrepvineScan
 import GrepvineTransport
 import Synchronization
 
-/// Fork-join pool of the threads that help a `SearchThread` (design decision 0140). The first `run`
+/// Fork-join pool of the threads that help a `SearchThread` (docs/design/grep.md). The first `run`
 /// starts them, so they inherit the nice value and the time slice of the search thread.
 final class SearchPool: SearchWorkers, @unchecked Sendable {
     // Sendable: `lock` guards `unclaimed`, `unfinished` and `isStopping`. `body` changes only while

@@ -11,8 +11,8 @@ package enum LoginResult: Hashable, Sendable {
     case pending
 }
 
-/// The component that knows the users and tokens, and decides who a connection is (design decision
-/// 0075).
+/// The component that knows the users and tokens, and decides who a connection is
+/// (docs/design/front-ends.md).
 package struct AccessControl {
     package private(set) var table = AccountTable()
     package var log = AccessLog()

@@ -2,9 +2,8 @@ package import GrepvineDistCore
 package import GrepvineReplication
 import GrepvineStorage
 
-/// The component that coordinates batches of documents (design decision 0080). Their writes start
-/// in the order of arrival and share one session, so `PerKeySequencer` keeps those of a key in
-/// order.
+/// The component that coordinates batches of documents (docs/design/jobs.md). Their writes start in
+/// the order of arrival and share one session, so `PerKeySequencer` keeps those of a key in order.
 package struct IngestQueue {
     /// The maximum number of writes in flight. More would no longer fit the CPU's cache.
     static let maxPendingWrites = 2048
@@ -61,7 +60,7 @@ package struct IngestQueue {
     }
 
     /// Returns whether space is so short that a request with generated keys must be read to its end
-    /// before its first write (design decision 0121). This node's free space stands for that of
+    /// before its first write (docs/design/jobs.md). This node's free space stands for that of
     /// every member, because such keys spread evenly.
     ///
     /// - Parameters:

@@ -8,7 +8,7 @@ package enum JobAction {
     case closeGreps
 }
 
-/// The component that serves requests about jobs and works on their parts (design decision 0083).
+/// The component that serves requests about jobs and works on their parts (docs/design/jobs.md).
 ///
 /// Jobs are built from ordinary requests, which the node sends to itself with the origin
 /// `RequestOrigin.job`. Their responses are handled at the next wake-up, so a job never runs

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineDocuments
 
-/// Validates changes of the prefix rules, and drafts their topologies (design decision 0081).
+/// Validates changes of the prefix rules, and drafts their topologies (docs/design/jobs.md).
 extension ClusterView {
     /// Returns the topology in which a prefix has the rule, or none for nil; nil if that is so
     /// already.

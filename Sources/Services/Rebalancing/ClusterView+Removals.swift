@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineReplication
 
-/// Decides whether dead members can be removed without losing a write (design decision 0114).
+/// Decides whether dead members can be removed without losing a write (docs/design/topology.md).
 extension ClusterView {
     /// The number of epochs that a topology skips if it was not decided by the council. It then
     /// outranks any that the lost members have decided without telling the others.

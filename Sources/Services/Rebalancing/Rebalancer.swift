@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineGossip
 package import GrepvineReplication
 
-/// The component that decides which topology this node proposes next (design decision 0071).
+/// The component that decides which topology this node proposes next (docs/design/topology.md).
 ///
 /// Every node proposes the changes that its clients request. The first reachable member of the
 /// council also admits new nodes and advances the plan. That only avoids competing proposals: all

@@ -3,7 +3,7 @@ package import GrepvineReplication
 package import GrepvineStorage
 import GrepvineTransport
 
-/// The owner's side of client-side caching (design decision 0097). It remembers which nodes hold
+/// The owner's side of client-side caching (docs/design/client.md). It remembers which nodes hold
 /// which state of a key, and invalidates a registration as soon as the local replica contradicts it
 /// (rule I2).
 package struct HolderTable {

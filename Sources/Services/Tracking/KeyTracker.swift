@@ -11,7 +11,7 @@ package struct TrackedEntry {
     var clients: Set<UInt64> = []
 }
 
-/// The component that knows which keys this node's clients cache (design decision 0097). It
+/// The component that knows which keys this node's clients cache (docs/design/client.md). It
 /// registers them with their owners, and passes on the invalidations: to Redis clients as push
 /// messages, and to Swift clients as responses to their polls.
 package struct KeyTracker {

@@ -3,7 +3,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
 
-/// Checks that chunks have the lifetime of their collection (design decision 0062).
+/// Checks that chunks have the lifetime of their collection (docs/design/data-types.md).
 extension Simulator {
     /// Waits until every live root on every node has all of its chunks and no other chunk remains.
     /// The wait covers the chunks of failed writers, which only a periodic scan collects.

@@ -3,7 +3,7 @@ import GrepvineEngine
 import GrepvineReplication
 import GrepvineStorage
 
-/// Runs and checks the compression of values (design decision 0134).
+/// Runs and checks the compression of values (docs/design/storage.md).
 extension Simulator {
     func compress(_ index: Int, boot: Int, _ job: CompressionJob) {
         drive(index, boot: boot) { $0.handle(.compressed(job.run()), at: $1) }

@@ -197,7 +197,7 @@ extension Simulator {
     }
 
     /// Whether the cluster has yet to agree on a time after a blackout, and no majority of clocks
-    /// agrees without this machine's. Any clock may then set the time (design decision 0031).
+    /// agrees without this machine's. Any clock may then set the time (docs/design/membership.md).
     private func couldSetClusterTime(_ machine: SimulatedMachine) -> Bool {
         let members = machinesInService
         let majority = members.count / 2 + 1

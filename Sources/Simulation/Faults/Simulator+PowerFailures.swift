@@ -32,7 +32,7 @@ private struct NumberedWrites {
     }
 }
 
-/// Power failures of most nodes under `--fsync batch` or `off` (design decision 0116). They lose
+/// Power failures of most nodes under `--fsync batch` or `off` (docs/design/storage.md). They lose
 /// acknowledged writes, which no other check allows, so they come last and have their own keys.
 extension Simulator {
     func checkPowerFailures() {

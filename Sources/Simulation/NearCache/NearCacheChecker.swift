@@ -20,7 +20,7 @@ struct NearCacheChecker {
     /// The newest version that each client has written or read at QUORUM or ALL, or in a hit.
     private var seen: [Observer: Version] = [:]
     /// When a node's cluster time was last behind true time, as it can be after a blackout. A value
-    /// from that node expires late (design decision 0031).
+    /// from that node expires late (docs/design/membership.md).
     var timeLaggedAt: Instant?
 
     mutating func acknowledge(_ version: Version, of key: Key, by client: Int, at time: Instant) {

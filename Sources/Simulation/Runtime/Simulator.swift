@@ -124,7 +124,7 @@ final class Simulator {
 
     /// The time at which the checks consider values expired: true time, or the median of the nodes'
     /// clocks if that is earlier. The nodes can lag behind true time if all of them restarted while
-    /// a clock was wrong (design decision 0031).
+    /// a clock was wrong (docs/design/membership.md).
     var expiryCheckTime: WallTime {
         let times = machinesInService.compactMap { machine in
             machine.process?.node.wall(at: clocks(of: machine))

@@ -18,7 +18,8 @@ extension Simulator {
         endFaults()
         deleteBallast()
         // Ending the faults corrects the clocks. A cluster that began as a single node may then
-        // reject writes for a minute (design decision 0031), and moves wait for abandoned promises.
+        // reject writes for a minute (docs/design/membership.md), and moves wait for abandoned
+        // promises.
         wait(until: "the operator's script to end", atMost: 90) { $0.clusterOperator.steps.isEmpty }
         if clusterOperator.steps.isEmpty { count("script: \(script.scenario.rawValue)") }
     }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// A client that coordinates its own reads and writes, as the Swift client does (design decision
-/// 0008).
+/// A client that coordinates its own reads and writes, as the Swift client does
+/// (docs/design/client.md).
 final class SimulatedDirectClient {
     var clock: VersionClock
     /// Offset of the client's wall clock from true time.

@@ -1,7 +1,7 @@
 import GrepvineCompression
 import GrepvineDistCore
 
-/// The state of a pass that replaces all segments and dictionaries (docs/design/erasure.md).
+/// The state of a pass that replaces all segments and dictionaries (docs/design/jobs.md).
 struct FullCompaction {
     /// The first serial number that the pass does not replace; 0 if no pass is running.
     fileprivate(set) var boundary: UInt64 = 0

@@ -24,7 +24,7 @@ struct CompressionProgress {
     }
 }
 
-/// The state of compression, which works on one segment at a time (design decision 0134).
+/// The state of compression, which works on one segment at a time (docs/design/storage.md).
 struct CompressionState {
     /// The segment being compressed; number 0 for none. The serial detects reuse of the number.
     var victim: (number: Int, serial: UInt64) = (0, 0)

@@ -1,7 +1,7 @@
 import GrepvineCompression
 import GrepvineDistCore
 
-/// Compression as a tier of the store (design decision 0134). A compressed copy replaces a record
+/// Compression as a tier of the store (docs/design/storage.md). A compressed copy replaces a record
 /// in the way that compaction moves one, so versions and digests do not change.
 extension RecordStore {
     /// The memory use above which writes compress, so that nothing is evicted, spilled or refused

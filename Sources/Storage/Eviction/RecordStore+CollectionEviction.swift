@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// Eviction of chunked collections (design decision 0062). A collection is evicted as a whole: its
-/// root, the record under its own key, decides when, and its chunks go with it.
+/// Eviction of chunked collections (docs/design/data-types.md). A collection is evicted as a whole:
+/// its root, the record under its own key, decides when, and its chunks go with it.
 extension RecordStore {
     /// Evicts a chunked collection and notifies the other owners. Does nothing if the key holds no
     /// chunked collection.

@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 
-/// Eviction under `volatile-s3fifo` (design decision 0135). An evicted value becomes a tombstone
-/// with the very next version, so it loses against every other change of the key. Its expiry is
-/// the time of the eviction, so only a later round of tombstone GC can purge it.
+/// Eviction under `volatile-s3fifo` (docs/design/deletion.md). An evicted value becomes a tombstone
+/// with the very next version, so it loses against every other change of the key. Its expiry is the
+/// time of the eviction, so only a later round of tombstone GC can purge it.
 extension RecordStore {
     /// The time after which evictions are dated. It must not be before the limit of any round of
     /// tombstone GC that this replica has joined.

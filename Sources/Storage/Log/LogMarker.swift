@@ -1,8 +1,8 @@
 import GrepvineCompression
 import GrepvineDistCore
 
-/// A record that describes the log itself, so that a restart can tell what is missing (design
-/// decisions 0061 and 0116). It is a metadata record with version zero, which all other readers of
+/// A record that describes the log itself, so that a restart can tell what is missing
+/// (docs/design/storage.md). It is a metadata record with version zero, which all other readers of
 /// the log skip.
 enum LogMarker {
     /// Precedes a write batch whose records have this many bytes.

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// A point in the write-ahead log, as the length that each file had (design decision 0116).
+/// A point in the write-ahead log, as the length that each file had (docs/design/storage.md).
 package struct LogPosition: Hashable, Sendable {
     /// The first `length` bytes of a file. No file has the serial number 0.
     struct Extent: Hashable, Sendable {

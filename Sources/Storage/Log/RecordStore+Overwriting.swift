@@ -1,4 +1,4 @@
-/// In-place updates (design decision 0045). A record of exactly the same size as its predecessor
+/// In-place updates (docs/design/storage.md). A record of exactly the same size as its predecessor
 /// overwrites it, which leaves no dead bytes to compact.
 extension RecordStore {
     /// Returns whether it is safe to overwrite the stored record in place. If so, the caller must

@@ -17,7 +17,7 @@ package protocol WriteAheadLogStorage: Sendable {
     /// Whether the log recently failed to reserve space for a segment.
     var isOutOfSpace: Bool { get }
     /// Like `begin`, but takes the space from the reserve that is set aside for removing data from
-    /// a full disk (design decision 0065).
+    /// a full disk (docs/design/storage.md).
     func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool
     /// Refills the reserve as far as possible, and returns whether it is complete.
     func refillReserve() -> Bool

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// The range of write times in each 64 KiB of a segment, which lets a search by time skip the rest
-/// (design decision 0136). A range only grows, so it may still cover records that have died.
+/// (docs/design/grep.md). A range only grows, so it may still cover records that have died.
 package struct ZoneMap: Sendable {
     /// The values that start in one part of a segment.
     package struct Zone: Sendable {

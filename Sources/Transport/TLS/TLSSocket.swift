@@ -1,7 +1,7 @@
 import COpenSSL
 import CPOSIX
 
-/// The socket under a `TLSStream`, as an OpenSSL BIO (design decision 0074).
+/// The socket under a `TLSStream`, as an OpenSSL BIO (docs/design/front-ends.md).
 ///
 /// Unlike OpenSSL's socket BIO, it makes no further system call after a short read, and a write
 /// always succeeds: what the kernel does not take waits in `backlog`.

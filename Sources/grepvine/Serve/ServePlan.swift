@@ -3,7 +3,7 @@ import GrepvineTools
 import GrepvineTransport
 
 /// The nodes that `serve` starts. Creating a plan makes every check that needs no port and changes
-/// no file, so `config check` only creates one (design decision 0104).
+/// no file, so `config check` only creates one (docs/design/membership.md).
 struct ServePlan {
     /// The configuration of the process.
     let base: ServerConfiguration

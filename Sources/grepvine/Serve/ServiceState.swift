@@ -4,7 +4,7 @@ import GrepvineServer
 ///
 /// This state machine probes the event loops of all nodes in rounds, one round at a time.
 /// Readiness, the end of a reload and each watchdog message require a complete round, and never a
-/// peer (design decision 0104).
+/// peer (docs/design/membership.md).
 struct ServiceState {
     enum Event: Hashable {
         /// One `interval` has passed.

@@ -1,6 +1,6 @@
 import CWebConsole
 
-/// The web console that is compiled into the executable (design decision 0113).
+/// The web console that is compiled into the executable (docs/design/front-ends.md).
 enum WebConsole {
     /// The contents of each file by name. All nodes of the process share them.
     static let files = [String: [UInt8]](

@@ -5,7 +5,7 @@ import GrepvineTransport
 import Synchronization
 
 /// The span sink of all nodes of the process. It queues their spans, and one worker thread sends
-/// them to an OTLP collector (docs/decisions/0108).
+/// them to an OTLP collector (docs/design/node.md).
 final class SpanExporter: MeteredSpanSink, @unchecked Sendable {
     // Sendable: `queues` is accessed only under `lock`, which is never held during I/O or encoding.
 

@@ -6,7 +6,7 @@ import Testing
 
 @testable import GrepvineTransport
 
-/// Compares the request parser with h11, a parser in Python (design decision 0078).
+/// Compares the request parser with h11, a parser in Python (docs/design/front-ends.md).
 @Suite(
     "HTTP parsing compared with h11", .long,
     .enabled(if: FileManager.default.fileExists(atPath: "/usr/lib/python3/dist-packages/h11")))

@@ -1,5 +1,5 @@
 /// A list of grep hits in two allocations: a table of entries, and the keys and lines of all hits
-/// (design decision 0087).
+/// (docs/design/grep.md).
 ///
 /// Hits travel in this form from the search thread to the front ends, which read `entries` and
 /// `bytes` in place. The collection's subscript builds a `DocumentHit`, and so allocates.

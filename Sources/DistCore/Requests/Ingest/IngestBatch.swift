@@ -1,4 +1,4 @@
-/// Documents that one node validates and writes to their owners (design decision 0080).
+/// Documents that one node validates and writes to their owners (docs/design/jobs.md).
 ///
 /// Repeating a batch is safe, because each document gets the same key again. Of several documents
 /// with one key, the last wins, also across the batches that a connection sends.

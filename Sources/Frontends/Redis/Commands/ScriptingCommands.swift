@@ -5,7 +5,7 @@ import GrepvineReplication
 import GrepvineServices
 import GrepvineTransport
 
-/// EVAL and its variants, SCRIPT and FUNCTION (design decision 0034).
+/// EVAL and its variants, SCRIPT and FUNCTION (docs/design/data-types.md).
 enum ScriptingCommands {
     static let specs = evaluationSpecs + managementSpecs
 

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineReplication
 
-/// The stream's part of the `MemoryBudget` (design decision 0131).
+/// The stream's part of the `MemoryBudget` (docs/design/node.md).
 ///
 /// A stream waits for memory only for its next event, and only while its reader waits too. What it
 /// is granted therefore reaches the reader without a further reservation.

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineReplication
 
-/// The coordinator's state for one reader of the change feed (design decision 0110).
+/// The coordinator's state for one reader of the change feed (docs/design/change-feed.md).
 ///
 /// Batches of all members' journals enter `queue`. Its first candidates form the `window`, in which
 /// duplicates are dropped and values are read. Decided items move to `output` and advance the

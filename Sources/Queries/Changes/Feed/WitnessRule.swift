@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Decides when a journal becomes a witness of a partition (rule F4, design decision 0118).
+/// Decides when a journal becomes a witness of a partition (rule F4, docs/design/change-feed.md).
 ///
 /// A *witness* has left out no change that the reader lacks. The journals in which a reader starts
 /// are witnesses until they have a hole. Any other journal becomes one when the reader has received

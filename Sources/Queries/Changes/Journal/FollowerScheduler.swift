@@ -5,7 +5,7 @@ import GrepvineSearch
 import GrepvineStorage
 
 /// Serves the subscriptions of followed greps: hands the changed documents to the matcher, and
-/// buffers the hits until the coordinator gives credit (design decision 0111).
+/// buffers the hits until the coordinator gives credit (docs/design/change-feed.md).
 ///
 /// A follower is in one task at a time, and in none while its buffer is full. The *up-to-date*
 /// followers, which keep up with the journal, share one task. The others take turns at a second

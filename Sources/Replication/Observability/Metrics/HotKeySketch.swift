@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// Finds the keys that got the most requests at this node in about the last minute, from a
-/// reservoir sample of each ten seconds (design decision 0137).
+/// reservoir sample of each ten seconds (docs/design/node.md).
 package struct HotKeySketch {
     private struct Window {
         let start: Instant

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// Counts, latencies and errors of the requests that a node has answered, by front end and
-/// operation (design decision 0106).
+/// operation (docs/design/node.md).
 package struct OperationMetrics: Sendable {
     package enum Frontend: Int, CaseIterable, Sendable {
         case redis, http, rpc, inProcess

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// The open and finished spans of one node (design decision 0107). Nothing that the node decides
+/// The open and finished spans of one node (docs/design/node.md). Nothing that the node decides
 /// depends on it, so it may read the runtime's clock.
 ///
 /// A recorder that is not enabled keeps no finished spans. It still follows the traced frames of

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// The local replica's part in the moves of partitions (design decisions 0070 and 0071).
+/// The local replica's part in the moves of partitions (docs/design/topology.md).
 ///
 /// A partition that moves here is first copied while this node is only a learner. In the joint
 /// phase this node catches up with the old owners, and reports that once its copy is on disk.

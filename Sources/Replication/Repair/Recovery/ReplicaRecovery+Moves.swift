@@ -22,7 +22,7 @@ package struct MovePulls {
 }
 
 /// Receives the partitions that move to this node, and drops those that have moved away
-/// (design decision 0071).
+/// (docs/design/topology.md).
 extension ReplicaRecovery {
     package var nextWake: Instant { min(nextRetry, moves.resumeAt) }
 

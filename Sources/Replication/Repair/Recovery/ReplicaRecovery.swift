@@ -15,7 +15,7 @@ package struct ReplicaRecovery {
     /// The time by which all operations involving this node's previous boot have ended. Until then,
     /// a write acknowledged by that boot can still complete by reaching another owner late. Earlier
     /// copies are kept, but only a copy started after this time proves that nothing is missing
-    /// (rule R5, design decision 0010).
+    /// (rule R5, docs/design/replication.md).
     let previousBootDeadline: Instant
     /// Whether each peer was in sync at its first reply. Later replies do not show whether data
     /// survived, because peers that all lost their data recover from each other.

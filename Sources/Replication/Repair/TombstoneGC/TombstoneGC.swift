@@ -3,7 +3,7 @@ import GrepvineStorage
 
 /// Coordinates tombstone garbage collection for the partitions of which this node is the first
 /// reachable owner. Tombstones are purged only below a horizon that the owners have agreed on
-/// (rules T1–T4, design decision 0015).
+/// (rules T1–T4, docs/design/deletion.md).
 package struct TombstoneGC {
     /// One attempt to get a partition's owners to agree on their records up to the timestamp
     /// `limit`, so that the tombstones up to it can be purged.

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// Chooses the connections that are closed when the `MemoryBudget` is short: first those that hold
-/// most and transfer least (design decision 0131).
+/// most and transfer least (docs/design/node.md).
 package struct ClientEviction {
     /// A connection that holds memory, as the runtime sees it.
     package struct Client {

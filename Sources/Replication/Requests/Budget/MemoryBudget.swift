@@ -2,7 +2,7 @@ package import GrepvineDataTypes
 package import GrepvineDistCore
 
 /// The memory that a node holds for its clients outside the store, and the work that waits for a
-/// part of it (design decision 0131).
+/// part of it (docs/design/node.md).
 ///
 /// Large reservations are granted while their user holds less than half of the limit, and all users
 /// together less than three quarters. The holder that was granted memory last may keep growing, so

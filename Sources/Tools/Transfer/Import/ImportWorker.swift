@@ -4,7 +4,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// One importer of a file's job: claims parts, imports their lines and writes checkpoints, until
-/// the job has ended (design decision 0084).
+/// the job has ended (docs/design/jobs.md).
 final class ImportWorker {
     private static let checkpointInterval = Duration.seconds(1)
     private static let pollInterval = Duration.milliseconds(250)

@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineDistCore
 import GrepvineTransport
 
-/// One run of `import --from`, which copies a Redis server or cluster (design decision 0109). It
+/// One run of `import --from`, which copies a Redis server or cluster (docs/design/jobs.md). It
 /// reads one server at a time, and reads the next batch while it writes the current one.
 struct Migration {
     private let invocation: Invocation

@@ -3,7 +3,7 @@ import GrepvineReports
 import GrepvineTransport
 
 /// The state of one Redis server, from INFO and CLUSTER NODES. A scan is complete only if this
-/// state shows no problem before it and is unchanged after all scans (design decision 0109).
+/// state shows no problem before it and is unchanged after all scans (docs/design/jobs.md).
 struct SourceState: Hashable, Sendable {
     /// The identifier of the process. A SCAN cursor is valid in one process only.
     let runID: String?

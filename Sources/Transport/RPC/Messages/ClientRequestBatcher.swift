@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// Batches a client's requests of one kind to one replica into a single frame (design decision
-/// 0053). The frame formats are the same as between nodes.
+/// Batches a client's requests of one kind to one replica into a single frame
+/// (docs/design/client.md). The frame formats are the same as between nodes.
 package struct ClientRequestBatcher: ~Copyable {
     /// The maximum number of requests per batch. A node rejects a client's frame that has more.
     package static let maxItems = 64

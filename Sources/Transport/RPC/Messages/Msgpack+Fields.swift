@@ -80,7 +80,7 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     /// Begins to read the first `count` fields of an array. Further fields, which a later release
-    /// may append, are skipped (design decision 0124).
+    /// may append, are skipped (docs/design/front-ends.md).
     package mutating func enterArray(_ count: Int) throws(MsgpackError) {
         guard try readArrayCount(upTo: count) == count else {
             throw .invalid("an array of at least \(count) elements")

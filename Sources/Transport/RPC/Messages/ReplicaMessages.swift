@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 // The bodies of replica read and write frames, sent by coordinating nodes and clients. They use a
 // fixed binary layout and carry records in the storage format, so a replica appends the received
-// bytes without re-encoding them (design decision 0003).
+// bytes without re-encoding them (docs/design/front-ends.md).
 
 /// The body of a `write` frame: a 24-byte header, the client replies of any atomic
 /// (read-modify-write) commands that produced the record, and the record. Header byte 0 is the kind
