@@ -11,12 +11,12 @@ package import GrepvineDistCore
 /// `$^`, which matches an empty line as it does in grep.
 package struct LineMatcher: Sendable {
     let query: GrepQuery
-    private(set) var jsonFilter = JSONFilter()
+    private var jsonFilter = JSONFilter()
     /// The matchers of `GrepFilter.patterns`.
-    var conditions: [LineMatcher]
+    private var conditions: [LineMatcher]
     let hasFilter: Bool
     var finder: LineFinder
-    let speller: LineSpeller
+    private let speller: LineSpeller
     /// The pagination position, if earlier pages returned part of the current document.
     private var position: (line: Int, matchingLines: Int)?
     /// The lines found in the current document, as a block of `HitLineCodec`.
@@ -170,7 +170,7 @@ package struct LineMatcher: Sendable {
     /// Polls `shouldStop` now, for a caller that does much work between searches of short texts.
     package mutating func pollStop() -> Bool { finder.pollStop() }
 
-    var maxHits: Int { maxHits(afterLines: position?.matchingLines ?? 0) }
+    private var maxHits: Int { maxHits(afterLines: position?.matchingLines ?? 0) }
 
     /// Returns the maximum number of hit lines to find in one document, of which earlier pages
     /// returned the lines up to `position`.
@@ -198,7 +198,7 @@ package struct LineMatcher: Sendable {
         return unsafe search(bytes) != nil
     }
 
-    mutating func hasHit(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    private mutating func hasHit(_ bytes: UnsafeRawBufferPointer) -> Bool {
         // An inverted pattern that matches every line has no hits. Key listings use this to avoid
         // reading values.
         if case .everyLine = finder.strategy {
@@ -315,7 +315,7 @@ extension LineMatcher {
     /// Returns how far ripgrep would have searched when it detects the NUL byte at `offset`. With
     /// context lines, the bytes that ripgrep retains between reads depend on which lines it
     /// printed.
-    mutating func cutoff(
+    private mutating func cutoff(
         of offset: Int, in bytes: UnsafeRawBufferPointer
     ) -> BinaryDetectionCutoff {
         let context = query.output == .lines ? max(query.contextBefore, query.contextAfter) : 0
@@ -325,5 +325,298 @@ extension LineMatcher {
             UnsafeRawBufferPointer(rebasing: bytes[..<offset]), upTo: maxHits, &finder)
         return unsafe BinaryDetectionCutoff(
             of: offset, in: bytes, context: context, visited: collector.lineEnds)
+    }
+}
+
+/// The search of a stored string for any `GrepQuery.Target`.
+extension LineMatcher {
+    /// Appends the hit of a value and returns true, if it has one after `position`. An unreadable
+    /// or untested value without a hit gets an entry with no matching lines.
+    ///
+    /// - Parameter forms: The value's forms, if they are known.
+    package mutating func search(
+        value: UnsafeRawBufferPointer, forms: ValueForms? = nil, key: UnsafeRawBufferPointer,
+        version: Version,
+        after position: GrepPosition?, into hits: inout HitList
+    ) -> Bool {
+        func search(_ text: UnsafeRawBufferPointer, _ decoded: DecodedText?, passes: Bool?) -> Bool
+        {
+            let encodings = decoded?.encodings ?? []
+            guard let passes else {
+                guard unsafe hasMatch(text), !isStopped, !encodings.isUnreadable else {
+                    return false
+                }
+                unsafe hits.append(
+                    key: key, version: version, matchingLines: 0, encodings: .untested)
+                return true
+            }
+            guard passes else { return false }
+            originals = decoded?.originals
+            defer { originals = nil }
+            return unsafe self.search(
+                text.bytes, key: key, version: version, after: position, hasPassedFilter: true,
+                encodings: encodings, into: &hits)
+        }
+        let value = unsafe query.target == .keys ? Self.name(of: key) : value
+        let forms = query.decodesValues ? unsafe forms ?? ValueForms(of: value) : .plain
+        guard forms == .encoded else {
+            guard query.target != .unreadableValues else { return false }
+            guard forms != .plain, let text = unsafe respell(value) else {
+                return unsafe search(value, nil, passes: hasFilter ? selects(value) : true)
+            }
+            let passes = unsafe passesFilter(value)
+            return unsafe text.bytes.withUnsafeBytes { unsafe search($0, text, passes: passes) }
+        }
+        let decoded = unsafe DecodedValue(value)
+        if let (text, passes) = textToSearch(in: decoded),
+            unsafe text.bytes.withUnsafeBytes({ unsafe search($0, text, passes: passes) })
+        {
+            return true
+        }
+        guard !decoded.failures.isEmpty, !isStopped else { return false }
+        let lines = query.target == .unreadableValues ? 1 : 0
+        unsafe hits.append(
+            key: key, version: version, matchingLines: lines, encodings: decoded.encodings)
+        return true
+    }
+
+    /// Returns the text that decides about a value's hit, or nil if it cannot have one. `passes` is
+    /// true, or nil if a condition could not test the value.
+    package mutating func textToSearch(in value: DecodedValue) -> (
+        text: DecodedText, passes: Bool?
+    )? {
+        // What could not be read may hold a match.
+        guard query.target == .values, query.requiresMatchingLine || value.failures.isEmpty
+        else { return nil }
+        let (text, isMatch) = text(of: value)
+        guard isMatch || !query.requiresMatchingLine, meetsConditions(decoded: value) else {
+            return nil
+        }
+        if value.exceedsTranscodingLimit, query.testsAbsence { return (text, nil) }
+        let passes = testPath(on: value.content)
+        return passes == false ? nil : (text, passes)
+    }
+
+    /// Whether the pattern matches the same lines whether or not quotation marks are escaped.
+    package var ignoresEscapedQuotes: Bool { !finder.significantEscapes.contains(0x22, 0x22) }
+
+    /// Returns the innermost layer that has a matching line, or else the decoded text, with its
+    /// lines spelled so that they match. `isMatch` ignores the query's inversion.
+    package mutating func text(of value: DecodedValue) -> (text: DecodedText, isMatch: Bool) {
+        var chosen = (text: value.layers[value.layers.count - 1].text, isMatch: false)
+        for (depth, layer) in value.layers.reversed().enumerated()
+        where !layer.isCompressed || !query.options.inverted {
+            let expansions = layer.expansions.filter {
+                unsafe $0.bytes.withUnsafeBytes {
+                    unsafe finder.hasMatchingLine($0) || respell($0) != nil
+                }
+            }
+            var text =
+                unsafe layer.text.bytes.withUnsafeBytes { unsafe respell($0, expansions) }
+                ?? layer.text
+            guard unsafe text.bytes.withUnsafeBytes({ unsafe finder.hasMatchingLine($0) }) else {
+                continue
+            }
+            // Any short word occurs by chance in the base64 that stands for an image.
+            if let rest = layer.withoutBinary,
+                unsafe !rest.withUnsafeBytes({ unsafe matchesAnySpelling(of: $0) }),
+                unsafe layer.text.bytes.withUnsafeBytes({ unsafe matchesAnySpelling(of: $0) })
+            {
+                chosen.text.bytes = rest
+                continue
+            }
+            text.encodings.formUnion(layer.text.encodings)
+            // A serialized value is one line, which has matched, whatever bytes it is stored in.
+            if query.options.inverted, depth > 0, !value.serializers.isEmpty {
+                text = DecodedText(bytes: [], encodings: [])
+            }
+            chosen = (text, true)
+            break
+        }
+        chosen.text.encodings.formUnion(value.failures)
+        return chosen
+    }
+
+    /// Calls `LineSpeller.respell` with this matcher's pattern.
+    package mutating func respell(
+        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [], isProbe: Bool = false
+    ) -> DecodedText? {
+        unsafe speller.respell(text, expansions, isProbe: isProbe, &finder)
+    }
+
+    /// Returns a stored key without the prefix of its database.
+    package static func name(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        guard unsafe key.first == UInt8(ascii: "@") else { return unsafe key }
+        let bytes = unsafe Array(key)
+        let name =
+            DatabaseKeyPrefix.name(of: bytes, in: DatabaseKeyPrefix.number(of: bytes)) ?? bytes
+        return unsafe key.part(key.count - name.count..<key.count)
+    }
+}
+
+extension GrepQuery {
+    /// Whether a value can be selected because a pattern does not match it.
+    package var testsAbsence: Bool { !requiresMatchingLine || !filter.excluded.isEmpty }
+
+    /// Whether the search looks beyond the stored bytes of values.
+    package var decodesValues: Bool {
+        target == .unreadableValues || target == .values && !selectsEveryDocument
+    }
+}
+
+/// The required and excluded patterns of a query. A document passes if `grep -l` would list it for
+/// each required pattern, and `grep -L` for each excluded one.
+extension LineMatcher {
+    /// Compiles the patterns. Together they have the size limits and the cache of one pattern.
+    private static func compileConditions(of query: GrepQuery) throws(PatternError) -> [LineMatcher]
+    {
+        let queries = query.filter.patterns.map(query.condition)
+        var (syntaxes, matchers) = ([RegexAST](), [LineMatcher]())
+        do throws(PatternError) {
+            for query in queries { syntaxes.append(try PatternParser.syntax(of: query)) }
+            if queries.count > 1 { _ = try LineFinder(anyOf: syntaxes) }
+            for query in queries { matchers.append(try LineMatcher(query)) }
+        } catch {
+            throw PatternError("in an AND or NOT pattern: \(error.message)", at: error.position)
+        }
+        for index in matchers.indices { matchers[index].finder.shareCache(among: queries.count) }
+        return matchers
+    }
+
+    /// Returns whether a text without compressed streams or base64 passes.
+    package mutating func meetsConditions(_ text: UnsafeRawBufferPointer) -> Bool {
+        checkConditions { unsafe $0.matchesAnySpelling(of: text) }
+    }
+
+    /// Returns whether a line matches as it is stored, or without its JSON escapes.
+    package mutating func matchesAnySpelling(of text: UnsafeRawBufferPointer) -> Bool {
+        unsafe finder.hasMatchingLine(text) || query.target == .values && respell(text) != nil
+    }
+
+    /// Returns whether a value passes.
+    package mutating func meetsConditions(decoded value: DecodedValue) -> Bool {
+        guard value.failures.isEmpty || query.admitsUnreadable else { return false }
+        return checkConditions { $0.text(of: value).isMatch }
+    }
+
+    private mutating func checkConditions(_ matches: (inout LineMatcher) -> Bool) -> Bool {
+        for index in conditions.indices {
+            let isMatch = withCondition(index, matches)
+            if finder.isStopped || isMatch != (index < query.filter.required.count) { return false }
+        }
+        return true
+    }
+
+    /// Calls `body` with the matcher of one of `GrepFilter.patterns`.
+    package mutating func withCondition(_ index: Int, _ body: (inout LineMatcher) -> Bool) -> Bool {
+        // The condition borrows the poller, so that stopping it stops the entire search.
+        swap(&finder.poller, &conditions[index].finder.poller)
+        defer { swap(&finder.poller, &conditions[index].finder.poller) }
+        return body(&conditions[index])
+    }
+}
+
+extension GrepQuery {
+    /// Whether a value can pass the filter although a part of it is unreadable. That part may match
+    /// an excluded pattern, or hold the member that should have prevented a deletion.
+    package var admitsUnreadable: Bool {
+        filter.excluded.isEmpty && (filter.jsonPath == nil || !options.selectsWholeKeys)
+    }
+
+    /// Returns the query that finds the lines of a required or excluded pattern.
+    func condition(_ pattern: String) -> GrepQuery {
+        var query = GrepQuery(pattern)
+        (query.options, query.target, query.binary) = (options, target, binary)
+        (query.options.inverted, query.output) = (false, .keys)
+        return query
+    }
+
+    /// The well-formed patterns that the value of every hit matches, in any output mode.
+    var requiredSyntaxes: [RegexAST] {
+        guard target != .keys else { return [] }
+        return filter.required.compactMap { try? PatternParser.syntax(of: condition($0)) }
+    }
+}
+
+/// Support for ruling out documents, or parts of them, before `search` builds their hits.
+///
+/// The results are exact for a document without a NUL byte. Where a NUL byte can end a line, they
+/// may include a document that `search` then rejects, but never omit one.
+extension LineMatcher {
+    /// A scanner for bytes that every hit contains, or nil if there are none.
+    package var prefilter: Prefilter? { query.requiresMatchingLine ? finder.prefilter : nil }
+
+    /// A scanner for bytes that the stored form of every matching element of a collection contains,
+    /// or nil if collections have to be decoded first.
+    package var elementPrefilter: Prefilter? {
+        prefilter?.findsEscapedElements == true ? prefilter : nil
+    }
+
+    /// Returns true if a value is serialized, and has no hit whatever its document is.
+    package mutating func rulesOut(serialized value: UnsafeRawBufferPointer) -> Bool {
+        unsafe query.requiresMatchingLine && finder.serializedPrefilter?.rulesOut(value) == true
+    }
+
+    /// Whether the JSON path may take long even for a small document.
+    package var hasCostlyPath: Bool { !jsonFilter.isEmpty && !jsonFilter.hasFastPath }
+
+    /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
+    /// `limit`.
+    package mutating func count(in lines: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
+        let count = unsafe finder.count(in: lines, upTo: limit)
+        return unsafe count == 0 && mayMatchAtNUL && hasNUL(lines) ? 1 : count
+    }
+
+    /// Whether a NUL byte can satisfy an assertion such as `^`, because it ends a line.
+    private var mayMatchAtNUL: Bool { query.endsLinesAtNUL && !finder.hasNoAssertions }
+
+    private func hasNUL(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        unsafe BinaryDetectionCutoff.firstNUL(in: bytes) != nil
+    }
+
+    /// Returns whether a document's hit needs only its count of matching lines: the query asks for
+    /// counts or keys, has no JSON filter, and is not affected by a NUL byte in the document.
+    package func needsOnlyLineCount(_ document: UnsafeRawBufferPointer) -> Bool {
+        guard query.output == .lineCounts || query.output == .keys, jsonFilter.isEmpty else {
+            return false
+        }
+        return unsafe query.binary == .text || !hasNUL(document)
+    }
+}
+
+extension GrepQuery {
+    /// Whether a document can be a hit only if one of its lines matches on its own, so that lines
+    /// can be searched independently of their document.
+    package var requiresMatchingLine: Bool { !options.inverted && output != .keysWithoutMatch }
+
+    var endsLinesAtNUL: Bool { binary == .report || binary == .splitAtNUL }
+}
+
+/// Support for searching the elements of a collection. An element may have several lines, so the
+/// caller decides which elements are hits. The matching here ignores `inverted`.
+extension LineMatcher {
+    /// Returns the start offset of each matching line, in ascending order.
+    package mutating func matchingLineOffsets(in text: [UInt8]) -> [Int] {
+        unsafe finder.splitAtNUL(text).withUnsafeBytes { bytes in
+            var lines = HitLineIterator(isInverted: false)
+            var offsets: [Int] = []
+            while let line = unsafe lines.next(in: bytes, &finder) {
+                offsets.append(line.lowerBound)
+            }
+            return offsets
+        }
+    }
+
+    /// Returns the ranges of the matches in all lines, in ascending order.
+    package mutating func matchRanges(in text: [UInt8]) -> PackedMatches {
+        finder.matchRanges(in: text)
+    }
+}
+
+extension GrepQuery {
+    /// Whether every document in scope is a hit whatever it contains, as in a key listing.
+    package var selectsEveryDocument: Bool {
+        pattern.isEmpty && options.inverted && !options.wholeWords && output == .keysWithoutMatch
+            && !filter.examinesContent
     }
 }

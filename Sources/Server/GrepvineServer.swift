@@ -58,14 +58,14 @@ public final class GrepvineServer: @unchecked Sendable {
     let commands: Mailbox<Command>
     /// Work that the application has posted for the node's thread.
     let hostRequests: Mailbox<@Sendable (Server) -> Void>
-    let searchReports: Mailbox<SearchResultBatch>
-    let searchThread: SearchThread
-    let matchThread: MatchThread
-    let indexReports: Mailbox<IndexBuildResult>
-    let indexThread: IndexThread
-    let prefaultThread: PrefaultThread
-    let stateFile: StateFile?
-    var joinIDFile: JoinIDFile?
+    private let searchReports: Mailbox<SearchResultBatch>
+    private let searchThread: SearchThread
+    private let matchThread: MatchThread
+    private let indexReports: Mailbox<IndexBuildResult>
+    private let indexThread: IndexThread
+    private let prefaultThread: PrefaultThread
+    private let stateFile: StateFile?
+    private var joinIDFile: JoinIDFile?
     /// The gossip keys; nil without encryption.
     let vault: KeyVault?
     let keyringFile: KeyringFile?
@@ -75,13 +75,13 @@ public final class GrepvineServer: @unchecked Sendable {
     let disk: DiskWriter?
     /// IDs of the sessions that can resume, because the spilled values that they waited for have
     /// been read from disk.
-    let coldReadReports: Mailbox<UInt64>
-    let coldReadThread: ColdReadThread?
-    let credentialThread: TaskThread<CredentialTask.Result>
-    let decodeThread: TaskThread<(Response, RequestID)>
-    let compressionThread: TaskThread<CompressionJob.Result>
+    private let coldReadReports: Mailbox<UInt64>
+    private let coldReadThread: ColdReadThread?
+    private let credentialThread: TaskThread<CredentialTask.Result>
+    private let decodeThread: TaskThread<(Response, RequestID)>
+    private let compressionThread: TaskThread<CompressionJob.Result>
     /// Until when only peers and quick requests are served, after a long command.
-    @exclusivity(unchecked) var restEnd = Instant.start
+    @exclusivity(unchecked) private var restEnd = Instant.start
     var eviction = ClientEviction()
     var nextEviction = Instant.start
     /// The subscribers whose socket buffers have been enlarged.
@@ -92,7 +92,7 @@ public final class GrepvineServer: @unchecked Sendable {
     @exclusivity(unchecked) var lastRepliedSession: ServerSession?
     /// Replies to plain GETs and SETs (the fast path), taken from the node for delivery to their
     /// sessions.
-    @exclusivity(unchecked) var fastPathReplies = FastPathReplies()
+    @exclusivity(unchecked) private var fastPathReplies = FastPathReplies()
     @exclusivity(unchecked) var links: [NodeID: PeerLink] = [:]
     /// The peers that have connected to this node recently.
     var peerArrivals: [NodeID: PeerArrival] = [:]
@@ -101,13 +101,13 @@ public final class GrepvineServer: @unchecked Sendable {
     var gossipHosts = HostCache()
     @exclusivity(unchecked) var dirtySessions: [ServerSession] = []
     /// Whether a session processed more input while output was being flushed.
-    @exclusivity(unchecked) var hasResumed = false
+    @exclusivity(unchecked) private var hasResumed = false
     /// Number of event loop iterations so far.
-    @exclusivity(unchecked) var iteration: UInt64 = 0
+    @exclusivity(unchecked) private var iteration: UInt64 = 0
     /// Sessions with remaining work, to be resumed in the next iteration.
     @exclusivity(unchecked) var runnableSessions: [ServerSession] = []
     /// FIFO queue of sessions whose next command waits for the node to have capacity.
-    @exclusivity(unchecked) var throttledSessions: [ServerSession] = []
+    @exclusivity(unchecked) private var throttledSessions: [ServerSession] = []
     /// Redis sessions that received input in this iteration. `prefetches` lists the keys that their
     /// commands access.
     @exclusivity(unchecked) var sessionsWithInput: [ServerSession] = []
@@ -131,7 +131,7 @@ public final class GrepvineServer: @unchecked Sendable {
     var acceptResumeTime: Instant?
     @exclusivity(unchecked) var nextLinkDeadline = Instant.distantFuture
     /// The deadline for graceful shutdown; nil until shutdown begins.
-    @exclusivity(unchecked) var stopDeadline: Instant?
+    @exclusivity(unchecked) private(set) var stopDeadline: Instant?
     @exclusivity(unchecked) var now: MonotonicAndWallTime
     /// The fatal error that stopped the event loop, if any.
     package internal(set) var failure: String?
@@ -143,11 +143,11 @@ public final class GrepvineServer: @unchecked Sendable {
     var nextStatus = Instant.start
     var departure = Departure()
     /// Whether the node stops because it has left the cluster.
-    var hasLeft = false
+    private(set) var hasLeft = false
     /// Whether the node stops without any of the work of a shutdown.
-    @exclusivity(unchecked) var isKilled = false
+    @exclusivity(unchecked) private var isKilled = false
     var metricsExporter: MetricsExporter?
-    @exclusivity(unchecked) var nextSpanBatch = Instant.start
+    @exclusivity(unchecked) private var nextSpanBatch = Instant.start
     /// The sessions of the clients in this process, by their `inProcessID`.
     @exclusivity(unchecked) var inProcessSessions: [UInt64: ServerSession] = [:]
     let gate = NodeGate()
@@ -404,5 +404,646 @@ public final class GrepvineServer: @unchecked Sendable {
         lifecycle.end(
             with: status(notReadyReason: failure ?? "the node has stopped"), hasLeft: isOutside)
         endDeparture()
+    }
+
+    /// Makes the event loop call `reply` once, which must not block. If the loop has ended, `reply`
+    /// is called at once. The caller must have at most one probe outstanding.
+    ///
+    /// - Parameters:
+    ///   - reloading: Whether the node first looks for new certificates.
+    ///   - reply: The receiver of the report.
+    package func probe(reloading: Bool, reply: @escaping @Sendable (EventLoopReport) -> Void) {
+        do {
+            try post { server in
+                if reloading { server.reload() }
+                reply(
+                    EventLoopReport(
+                        notReadyReason: server.node.notReadyReason,
+                        isStopping: server.stopDeadline != nil))
+            }
+        } catch {
+            reply(EventLoopReport(isStopping: hostRequests.hasClosed))
+        }
+    }
+
+    private func reload() {
+        logEvent(
+            LogEvent(
+                .info, "reloading",
+                ["hint": "only certificates are read again; other settings need a restart"]))
+        refreshCertificates()
+    }
+}
+
+/// Round-robin scheduling of sessions whose input cannot be processed in one loop iteration.
+extension Server {
+    /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting
+    /// output.
+    private func runIteration() {
+        let nextDiskWork = disk?.nextWork(node, now: now.instant) ?? .distantFuture
+        let serverDeadline = min(
+            min(nextPeriodicTasks, nextLinkDeadline),
+            min(nextDiskWork, stopDeadline ?? .distantFuture))
+        let due = min(min(node.nextWake, serverDeadline), faultFilter?.nextDue ?? .distantFuture)
+        let isResting = now.instant < restEnd
+        let timeout: Duration =
+            isResting && runnableSessions.isEmpty
+            ? .milliseconds(1) : hasWork ? .zero : due - now.instant
+        let count =
+            inProcessSessions.isEmpty || hasWork || stopDeadline != nil
+            ? (try? poller.wait(timeout: timeout)) ?? 0
+            : pollLendingNode(until: due)
+        now = node.advanceClock(SystemClock.now())
+        iteration += 1
+        let hadBacklog = isResting || hasBacklog
+        if hadBacklog { node.context.slice.finish() } else { node.context.slice.begin() }
+        if faultFilter != nil { releaseDelayedTraffic() }
+        for index in 0..<count { handleReadiness(poller[index]) }
+        if isKilled { return }
+        executeReadCommands()
+        if hasWork { resumeQueuedSessions() }
+        if node.nextWake <= now.instant {
+            node.handle(.wake, at: now)
+            advanceDeparture()
+            publishStatus()
+        }
+        withDisk { $0.maintain(&node, now: now.instant) }
+        if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
+        if nextLinkDeadline <= now.instant { connectLinks() }
+        drainEffects()
+        if !isResting { runSlowWork(inNewSlice: hadBacklog) }
+        deliverSpansIfDue()
+        if let page = node.takeUpcomingPage() { prefaultThread.prefault(page) }
+    }
+
+    /// Whether a session can make progress without waiting for I/O.
+    var hasWork: Bool {
+        !runnableSessions.isEmpty || hasBacklog || node.context.budget.canGrant
+    }
+
+    func enqueue(_ session: ServerSession, in queue: inout [ServerSession]) {
+        guard !session.isQueued else { return }
+        session.isQueued = true
+        queue.append(session)
+    }
+
+    /// Resumes the sessions that had work left after the last loop iteration.
+    private func resumeQueuedSessions() {
+        node.endBatch()
+        let ready = runnableSessions
+        runnableSessions = []
+        for session in ready {
+            session.isQueued = false
+            markDirty(session)
+        }
+    }
+
+    /// Queues a session that waits for capacity or for a time slice. The longer its last turn took,
+    /// the more sessions may overtake it.
+    func throttle(_ session: ServerSession) {
+        guard !session.isQueued else { return }
+        let delay = 2 * session.turn.length * Int64(throttledSessions.count + 1)
+        session.turn.rank = now.instant.nanoseconds + delay
+        enqueue(session, in: &throttledSessions)
+    }
+
+    /// Whether sessions or the node wait only for a time slice (docs/design/node.md).
+    private var hasBacklog: Bool {
+        !node.context.slice.deferred.isEmpty || !throttledSessions.isEmpty && node.canAcceptRequests
+    }
+
+    /// Gives the time slice to the backlog and to the work that has waited for memory. A long
+    /// overrun is followed by a rest, in which the delayed requests complete their round trips.
+    private func runSlowWork(inNewSlice: Bool) {
+        if inNewSlice { node.context.slice.begin() }
+        if hasBacklog { serveBacklog() }
+        balanceMemory()
+        let rest = -node.context.slice.remaining / 8
+        guard rest > 2 * TimeSlice.length else { return }
+        restEnd = SystemClock.instant() + .nanoseconds(min(rest, 10 * TimeSlice.length))
+    }
+
+    /// The sessions and the node's postponed work go first alternately.
+    private func serveBacklog() {
+        if iteration % 2 == 0 { resumeThrottledSessions() }
+        if !node.context.slice.deferred.isEmpty { node.handle(.wake, at: now) }
+        if iteration % 2 == 1 { resumeThrottledSessions() }
+        drainEffects()
+    }
+
+    private func resumeThrottledSessions() {
+        throttledSessions.sort { $0.turn.rank < $1.turn.rank }
+        var served = 0
+        let waiting = throttledSessions.count
+        while served < waiting, node.canAcceptRequests, !node.context.slice.isOver {
+            let session = throttledSessions[served]
+            served += 1
+            session.isQueued = false
+            guard session.connection.descriptor >= 0 else { continue }
+            let remaining = node.context.slice.remaining
+            session.receive(node: &node)
+            session.turn.length = min(max(0, remaining - node.context.slice.remaining), 1 << 32)
+            trackPartialInput(session)
+            if session.isThrottled { throttle(session) }
+            markDirty(session)
+        }
+        throttledSessions.removeFirst(served)
+    }
+
+    /// Resumes the commands that backpressure left in a session's input. This happens at most once
+    /// per loop iteration, so that one fast client cannot starve the others.
+    func resume(_ session: ServerSession) {
+        guard session.canResume, session.lastResumedIteration != iteration else { return }
+        if session.hasYielded, !reserveInput(of: session) { return }
+        session.lastResumedIteration = iteration
+        // The commands may queue frames for peers, which need another pass of `drainEffects`.
+        hasResumed = true
+        session.receive(node: &node)
+        trackPartialInput(session)
+    }
+}
+
+/// Asynchronous reads of cold values, which have been spilled to disk.
+extension Server {
+    /// Asks a worker thread to page in values that were spilled to disk, and resumes the session
+    /// when they are in memory.
+    func read(_ values: [ColdValueLocation], for session: ServerSession) {
+        node.context.metrics.coldReads += UInt64(values.count)
+        let job = ColdReadThread.Job(session: session.id, values: values)
+        if coldReadThread?.post(job) != true { resumeAfterColdRead(session) }
+    }
+
+    private func handleColdReadsDone() {
+        var sessions: [UInt64] = []
+        coldReadReports.drain(into: &sessions)
+        for session in sessions.compactMap({ self.sessions[$0] }) { resumeAfterColdRead(session) }
+    }
+
+    private func resumeAfterColdRead(_ session: ServerSession) {
+        session.coldValuesLoaded()
+        enqueue(session, in: &runnableSessions)
+    }
+}
+
+/// Lingering close, which ensures that a client receives its last reply.
+extension Server {
+    /// How long to wait for a client to close its end after the server has shut down sending.
+    private static let lingerTimeout = Duration.seconds(2)
+
+    /// Shuts down sending after the last reply, and waits up to `lingerTimeout` for the client to
+    /// close. Closing while the client is still sending would cause a TCP reset, which can discard
+    /// that reply.
+    func beginLingeringClose(_ session: ServerSession) {
+        guard session.lingerDeadline == nil else { return }
+        guard session.link == nil, stopDeadline == nil else { return closeSession(session) }
+        session.lingerDeadline = now.instant + Self.lingerTimeout
+        discardInput(.wouldBlock, of: session)
+        session.connection.finishSending()
+        session.interest = [.read, .edgeTriggered]
+        // Registering the socket again makes edge-triggered epoll report data that has already
+        // arrived.
+        try? poller.modify(
+            session.connection.descriptor, token: session.id, interest: session.interest)
+    }
+
+    /// Drops input during a lingering close. Many HTTP clients read only after their upload, so
+    /// each byte extends the wait by a millisecond, until the idle timeout closes the connection.
+    func discardInput(_ outcome: Connection.FillResult, of session: ServerSession) {
+        let extra = Duration.milliseconds(session.connection.input.count)
+        session.connection.input.removeAll()
+        if let deadline = session.lingerDeadline, session.idleSince != nil, !session.isOverflow {
+            let latest = now.instant + max(configuration.clientTimeout, Self.lingerTimeout)
+            session.lingerDeadline = min(deadline + extra, latest)
+        }
+        switch outcome {
+        case .closed, .failed: closeSession(session)
+        case .read, .wouldBlock, .full: break
+        }
+    }
+}
+
+/// Executes the effects of the node's state machine: the actions, such as sending a reply, that it
+/// asks the server to perform.
+extension Server {
+    /// Executes all pending effects in order, then sends the resulting frames, replies and
+    /// datagrams in batched system calls.
+    func drainEffects() {
+        repeat {
+            hasResumed = false
+            performEffects()
+            sendFrames()
+            flushDirtySessions()
+            if dirtySessions.isEmpty { withDisk { $0.beginGroupCommit(&node, now: now.instant) } }
+        } while !node.context.isDrained || !dirtySessions.isEmpty || hasResumed
+        datagrams.flush()
+        if node.context.metrics.ingest.hasFinishedBatches {
+            node.context.metrics.ingest.recordFinishedBatches(at: SystemClock.instant())
+        }
+    }
+
+    /// Sends the pending output of the sessions marked dirty. A session that is marked dirty
+    /// meanwhile is left for the next call.
+    private func flushDirtySessions() {
+        let count = dirtySessions.count
+        for index in 0..<count { flush(dirtySessions[index]) }
+        dirtySessions.removeFirst(count)
+    }
+
+    private func performEffects() {
+        var rounds = 0
+        while !node.context.isDrained, rounds < 16 {
+            rounds += 1
+            var effects: [NodeEffect] = []
+            swap(&effects, &node.context.effects)
+            for effect in effects { perform(effect) }
+            // Growing the array again in every iteration would make malloc merge its free lists.
+            if node.context.effects.isEmpty, effects.capacity < 1 << 14 {
+                effects.removeAll(keepingCapacity: true)
+                swap(&effects, &node.context.effects)
+            }
+            deliverFastPathReplies()
+            lastRepliedSession = nil
+        }
+    }
+
+    private func deliverFastPathReplies() {
+        guard !node.context.replies.fastPath.isEmpty else { return }
+        swap(&fastPathReplies, &node.context.replies.fastPath)
+        var next = 0
+        while next < fastPathReplies.replies.count {
+            let run = fastPathReplies.sessionRange(from: next)
+            next = run.upperBound
+            guard let session = sessions[fastPathReplies.replies[run.lowerBound].session] else {
+                continue
+            }
+            session.deliver(run, of: fastPathReplies, node: &node)
+            markDirty(session)
+        }
+        fastPathReplies.removeAll()
+    }
+
+    private func perform(_ effect: NodeEffect) {
+        switch effect {
+        case .reply(let response, let id): reply(response, id)
+        case .keys(let page, let id):
+            guard let session = sessions[id.session] else { return }
+            session.deliver(page, id.number, node: &node)
+            markDirty(session)
+        case .message(let message, let client):
+            guard let session = sessions[client] else { return }
+            session.deliver(message, node.context.budget.shared)
+            if session.isClosing { node.pubSub.sessionClosed(client) }
+            // Unlike payloads, names are copied for each receiver.
+            let nameBytes = message.channel.count + (message.pattern?.count ?? 0)
+            if nameBytes > 256 { countMemory(of: session) }
+            finishPush(to: session)
+        case .invalidation(let message, let client):
+            guard let session = sessions[client] else { return }
+            session.deliver(message)
+            finishPush(to: session)
+        case .monitorLine(let line, let client):
+            guard let session = sessions[client] else { return }
+            session.deliver(line: line)
+            markDirty(session)
+        case .listKeys(let selection, let id):
+            sessions[id.session]?.find(selection, for: id.number, node: &node)
+        case .listClients(let filter, let id): listClients(filter, to: id)
+        case .disconnect(let filter, let id): disconnect(filter, for: id)
+        case .datagram(let bytes, let address): sendDatagram(bytes, to: address)
+        case .keyring(let effect): perform(effect)
+        case .peers(let peers): updatePeers(peers)
+        case .dial(let peer): dial(peer)
+        case .search(let task):
+            if !searchThread.open(task) { node.handle(.searched(.rejection(task.id)), at: now) }
+        case .searchNext(let id, let allowance): _ = searchThread.next(id, allowance: allowance)
+        case .searchCancel(let id): searchThread.cancel(id)
+        case .match(let command): matchThread.submit(command)
+        case .index(let task):
+            let directory =
+                node.replica.store.configuration.spills ? configuration.dataDirectory : nil
+            if !indexThread.index(task, directory: directory) {
+                node.handle(.indexed(task.failureReport), at: now)
+            }
+        case .compress(let job): _ = compressionThread.post { job.run() }
+        case .persist(let persistentState): persist(persistentState)
+        case .log(let event): logEvent(event)
+        case .resolve(let name): resolveSeed(name)
+        case .diagnoseSeeds(let seeds): checkSeeds(seeds)
+        case .chaos(let request, let id): reply(perform(request), id)
+        case .credentials(let task): _ = credentialThread.post { task.run() }
+        case .decode(let task, let id): _ = decodeThread.post { (task(), id) }
+        case .resume(let client):
+            guard let session = sessions[client] else { return }
+            session.resume(node.context.budget)
+            markDirty(session)
+        case .accessChanged: revalidateSessions()
+        case .halt(let reason): halt(reason)
+        case .shutDown:
+            hasLeft = true
+            beginShutdown()
+        }
+    }
+
+    /// Push messages reserve no memory, and one turn can copy too many to wait for the eviction.
+    private func finishPush(to session: ServerSession) {
+        markDirty(session)
+        guard node.context.budget.bytes / 2 > node.context.budget.limit,
+            node.context.budget.bytes(ofSession: session.id) > MemoryBudget.largeSize
+        else { return }
+        disconnectSlow(session, "output-limit")
+        session.connection.output.removeAll()
+        session.connection.output.trim()
+    }
+
+    private func reply(_ response: Response, _ id: RequestID) {
+        if lastRepliedSession?.id != id.session { lastRepliedSession = sessions[id.session] }
+        guard let session = lastRepliedSession else {
+            if id.session == Self.departureSession { handleDepartureReply(response) }
+            return
+        }
+        session.deliver(response, id.number, node: &node)
+        markDirty(session)
+    }
+
+    private func listClients(_ filter: ClientFilter, to id: RequestID) {
+        guard let session = sessions[id.session] else { return }
+        let subscriptions = node.pubSub.subscriptions
+        let lines = matchingClients(filter).compactMap {
+            $0.summary(subscriptions, now: now.instant)
+        }
+        session.deliver(lines.joined(), id.number, node: &node)
+        markDirty(session)
+    }
+
+    private func matchingClients(_ filter: ClientFilter) -> [ServerSession] {
+        sessions.keys.sorted().compactMap { sessions[$0] }.filter { session in
+            session.frontend == .resp && !session.isClosing
+                && filter.accepts(
+                    session.id, session.connection.peer.description, node.pubSub.subscriptions)
+        }
+    }
+
+    /// Implements CLIENT KILL: replies to the requester, then closes the matching clients once
+    /// their pending replies are sent. A blocked client is closed at once.
+    private func disconnect(_ filter: ClientFilter, for id: RequestID) {
+        guard let requester = sessions[id.session] else { return }
+        let clients = matchingClients(filter)
+        requester.deliver(.atomic(.count(clients.count), .zero), id.number, node: &node)
+        markDirty(requester)
+        for session in clients {
+            session.kill(node: &node)
+            markDirty(session)
+        }
+    }
+
+    /// Resolves a seed's host name on a separate thread, because a DNS lookup can take seconds.
+    private func resolveSeed(_ name: Address) {
+        let commands = commands
+        // If no thread can be created, the next periodic lookup tries again.
+        _ = WorkerThread.detach("resolve") {
+            let found = (try? Resolver.resolve(name)) ?? []
+            _ = commands.post(.resolvedSeed(name, found.map(\.address)))
+        }
+    }
+
+    private func checkSeeds(_ seeds: [Address]) {
+        let commands = commands
+        let check = SeedConnectivityCheck(
+            cluster: configuration.node.cluster, node: node.id, certificates: certificates)
+        _ = WorkerThread.detach("seed-check") {
+            _ = commands.post(.seedsChecked(check.findings(seeds)))
+        }
+    }
+
+    /// Stops the node with a fatal error.
+    func halt(_ reason: String) {
+        failure = reason
+        disk?.halt()
+        stopDeadline = now.instant
+    }
+
+    private func persist(_ persistentState: PersistedNodeState) {
+        do {
+            try stateFile?.write(persistentState)
+            try joinIDFile?.record(persistentState)
+            disk?.wal.owner = persistentState.id
+            updateStateFileMetrics()
+        } catch {
+            // The frames that are about to be sent may contain a vote, or rely on the new epoch.
+            handleDiskFailure(error)
+        }
+    }
+
+    private func updateStateFileMetrics() {
+        node.context.metrics.stateWrites = stateFile?.writes ?? 0
+        node.context.metrics.stateSyncs = stateFile?.syncs ?? 0
+    }
+
+    /// Bytes of unsent output at which a peer connection takes no more frames. Further frames stay
+    /// in the peer's outbox, where they make the node apply backpressure.
+    private static let maxPeerOutputBytes = 1 << 20
+
+    /// Moves the frames queued for each peer to the outbound connection to that peer. If the
+    /// connection is not up, the frames are discarded, since the node knows that the link is down.
+    /// They are kept only while this node is still connecting back to a peer that connected first.
+    private func sendFrames() {
+        for index in node.context.peers.all.indices {
+            let outbox = node.context.peers.all[index].outbox
+            guard !outbox.isEmpty else { continue }
+            let peer = node.context.peers.all[index].id
+            guard let session = links[peer]?.session.flatMap({ sessions[$0] }),
+                session.link?.state == .up
+            else {
+                if !node.context.peers.all[index].isDialingBack { outbox.removeAll() }
+                continue
+            }
+            guard session.connection.output.count < Self.maxPeerOutputBytes else {
+                outbox.markBlocked()
+                continue
+            }
+            if !injectFaults(outbox: outbox, of: peer, on: session) {
+                outbox.drain(into: &session.connection.output)
+            }
+            markDirty(session)
+        }
+    }
+}
+
+/// Connects the event loop to the data directory.
+extension Server {
+    /// Loads or creates the node's identity, with a boot epoch (the number of this run) above all
+    /// previous ones. The persisted ID is used only if the node has joined a cluster; otherwise the
+    /// ID is derived from the cluster and node names.
+    static func loadState(
+        from directory: String?, _ configuration: NodeConfiguration, now: MonotonicAndWallTime
+    ) throws(DataDirectoryError) -> PersistedNodeState {
+        let started = UInt64(max(1, now.wall.milliseconds))
+        let persisted = try directory.flatMap(StateFile.read(in:))
+        if let directory, let cluster = persisted?.topology?.cluster,
+            cluster != configuration.cluster
+        {
+            throw DataDirectoryError(
+                description: "\(directory) belongs to the cluster '\(cluster)', not"
+                    + " '\(configuration.cluster)'; start with --cluster \(cluster) or with"
+                    + " another directory")
+        }
+        var state =
+            persisted?.topology == nil
+            ? PersistedNodeState(
+                id: .derived(cluster: configuration.cluster, name: configuration.name),
+                bootEpoch: 0) : persisted!
+        state.bootEpoch = max((persisted?.bootEpoch ?? 0) + 1, started)
+        return state
+    }
+
+    /// Calls the disk writer and acts on its events. Returns nil without a data directory.
+    @inline(__always)
+    func withDisk<Value>(_ body: (DiskWriter) -> Value) -> Value? {
+        guard let disk else { return nil }
+        defer { disk.drainEvents { handle($0) } }
+        return body(disk)
+    }
+
+    private func handle(_ event: DiskWriter.Event) {
+        switch event {
+        case .log(let event): logEvent(event)
+        case .released(let session): markDirty(session)
+        case .failed(let error): stop(after: error)
+        }
+    }
+
+    func updateDiskMetrics() {
+        disk?.wal.recheckFreeSpace()
+        node.context.metrics.disk = disk?.wal.metrics
+    }
+
+    private func handleDiskFailure(_ error: DataDirectoryError) {
+        guard disk != nil else { return stop(after: error) }
+        withDisk { $0.fail(error) }
+    }
+
+    private func stop(after error: DataDirectoryError) {
+        logEvent(
+            LogEvent(
+                .error, "disk-failed",
+                [
+                    "reason": .text(error.description),
+                    "hint": .text(
+                        "the node is stopping, so that it does not acknowledge writes"
+                            + " that it could lose"),
+                ]))
+        isFailureTemporary = true
+        failure = error.description
+        stopDeadline = now.instant
+    }
+}
+
+/// Hands the node's finished spans to the configuration's `spanSink`.
+extension Server {
+    /// The number of spans that are handed over without waiting for `spanInterval`.
+    private static let spanBatchSize = 256
+    /// The time between batches. The node's periodic work wakes the event loop that often.
+    private static let spanInterval = Duration.milliseconds(100)
+
+    private func startTracing() {
+        guard configuration.spanSink != nil else { return }
+        node.context.startTracing(seed: NodeID.random().high) { SystemClock.instant() }
+    }
+
+    @inline(__always)
+    private func deliverSpansIfDue() {
+        let count = node.context.spans.finishedCount
+        if count > 0, count >= Self.spanBatchSize || nextSpanBatch <= now.instant { deliverSpans() }
+    }
+
+    /// Ends the open spans and hands over all of them, because the node stops.
+    private func stopTracing() {
+        node.context.spans.endAll()
+        if node.context.spans.finishedCount > 0 { deliverSpans() }
+    }
+
+    private func deliverSpans() {
+        nextSpanBatch = now.instant + Self.spanInterval
+        let (records, offset) = (node.context.spans.takeFinished(), SystemClock.wallOffset())
+        configuration.spanSink?.receive(
+            GrepvineSpanBatch(
+                cluster: configuration.node.cluster, node: configuration.node.name,
+                count: records.count
+            ) { records.map { $0.finished(wallOffset: offset) } })
+    }
+}
+
+/// A node's reply to a probe, which shows that its event loop runs or has ended.
+package struct EventLoopReport: Hashable, Sendable {
+    /// The reason why the node cannot serve requests; nil if it can.
+    package var notReadyReason: String?
+    package var isStopping: Bool
+
+    package init(notReadyReason: String? = nil, isStopping: Bool = false) {
+        self.notReadyReason = notReadyReason
+        self.isStopping = isStopping
+    }
+}
+
+/// Startup warnings about likely configuration mistakes.
+extension Server {
+    /// Warns if the node's name differs from its persisted one. For a node with seeds, also warns
+    /// about a name derived from the host name and about an unreachable address.
+    private func warnAboutIdentity(isPersistedMember: Bool) {
+        let known = node.context.topology?.members.first { $0.id == node.id }?.name
+        if let known, known != configuration.node.name {
+            logEvent(
+                LogEvent(
+                    .warning, "name-changed",
+                    [
+                        "name": .text(configuration.node.name), "persisted_name": .text(known),
+                        "hint": .text(
+                            "the data directory belongs to member \(known), so this node"
+                                + " runs as that member; if that is wrong, stop it and use"
+                                + " another directory"),
+                    ]))
+        }
+        guard !configuration.node.seeds.isEmpty else { return }
+        if configuration.isNamedByHost, !isPersistedMember {
+            logEvent(
+                LogEvent(
+                    .warning, "name-from-host",
+                    [
+                        "name": .text(configuration.node.name),
+                        "hint": .text(
+                            "the cluster identifies this node by its name; set --name so"
+                                + " that the name survives a change of host name"),
+                    ]))
+        }
+        if node.context.topology?.members.count == 1, configuration.node.expectedNodes ?? 0 > 1 {
+            logEvent(
+                LogEvent(
+                    .warning, "expect-ignored",
+                    [
+                        "hint": .text(
+                            "the data directory belongs to a single-node cluster, which new nodes"
+                                + " can join; to join another cluster, empty the directory")
+                    ]))
+        }
+        let remoteSeeds = configuration.node.seeds.filter { !$0.isLoopback }
+        if address.isLoopback, let seed = remoteSeeds.first {
+            logEvent(
+                LogEvent(
+                    .warning, "address-unreachable",
+                    [
+                        "address": .of(address), "seed": .of(seed),
+                        "hint": .text(
+                            "other machines cannot reach a loopback address; set --listen"
+                                + " to an address that they can reach"),
+                    ]))
+        }
+    }
+}
+
+extension Address {
+    /// Whether the address is reachable only from the local machine.
+    package var isLoopback: Bool {
+        host == "localhost" || host == "::1"
+            || host.hasPrefix("127.") && !host.contains(where: \.isLetter)
     }
 }

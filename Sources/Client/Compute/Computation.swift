@@ -35,9 +35,9 @@ struct Computation: Sendable {
     /// The time after which `compute` is cancelled.
     let timeLimit: Duration
     let compute: @Sendable () async throws -> [UInt8]?
-    let holder = UInt64.random(in: 0 ... .max)
+    private let holder = UInt64.random(in: 0 ... .max)
     /// Whether the lease record may name `holder`.
-    var mayHoldLease = false
+    private(set) var mayHoldLease = false
     /// The fence of the "not found" result that the lease record held at the last attempt.
     var notFoundFence: Version?
 
@@ -90,7 +90,7 @@ struct Computation: Sendable {
         return (work, result)
     }
 
-    var timeLimitFailure: Failure {
+    private var timeLimitFailure: Failure {
         Failure(.timedOut, "computing \(key) took longer than \(timeLimit)")
     }
 
@@ -116,7 +116,9 @@ struct Computation: Sendable {
     }
 
     /// Returns an interval of an eighth of the time since `start`, within the bounds.
-    static func interval(since start: Instant, within bounds: ClosedRange<Duration>) -> Duration {
+    private static func interval(since start: Instant, within bounds: ClosedRange<Duration>)
+        -> Duration
+    {
         min(max((SystemClock.instant() - start) / 8, bounds.lowerBound), bounds.upperBound)
     }
 
@@ -171,4 +173,183 @@ struct Computation: Sendable {
 extension Failure {
     /// Whether a computation repeats the request. It waits for no full or unreachable cluster.
     var isTransient: Bool { isRetryable && code != .overloaded && code != .unreachable }
+}
+
+/// The work of the client that holds the lease.
+extension Computation {
+    /// The bounds of the interval at which the holder checks that the key is unchanged.
+    private static let checkIntervals = Duration.milliseconds(100)...Duration.milliseconds(500)
+    /// The age at which a fence is replaced. Under memory pressure, a tombstone can be purged after
+    /// two seconds.
+    private static let maxFenceAge = Duration.seconds(1)
+    private static let maxStoreAttempts = 3
+
+    /// Runs `compute` while renewing the lease, and stores the result if the key is unchanged.
+    ///
+    /// The loss of the lease does not end the computation. A successor writes its own fence or its
+    /// own value, after which this holder can store nothing.
+    ///
+    /// - Parameter detach: Nil for a refresh, which ends as soon as its result is outdated.
+    mutating func run(from state: KeyState, leasedAt: Instant, detach: FlightTable.Detach?) async
+        -> Outcome
+    {
+        guard !Task.isCancelled else { return Outcome(CancellationError()) }
+        let (work, result) = self.start()
+        let renewal = Task { [self] in try await keepRenewing(from: leasedAt) }
+        defer {
+            work.cancel()
+            renewal.cancel()
+        }
+        let start = SystemClock.instant()
+        var (state, fencedAt, isOutdated) = (state, state.hasValue ? nil : state.sentAt, false)
+        while true {
+            let check =
+                SystemClock.instant() + Self.interval(since: start, within: Self.checkIntervals)
+            switch await result.wait(until: min(check, start + timeLimit)) {
+            case .success(let value)?:
+                return isOutdated
+                    ? Outcome(value, validAt: state.sentAt) : await store(value, over: state)
+            case .failure(let error)?: return Outcome(error)
+            case nil: break
+            }
+            guard !Task.isCancelled else { return Outcome(CancellationError()) }
+            guard SystemClock.instant() < start + timeLimit else {
+                return Outcome(timeLimitFailure)
+            }
+            guard !isOutdated, await !isUnchanged(&state, &fencedAt) else { continue }
+            isOutdated = true
+            client.instruments?.increment(.unstoredComputations)
+            renewal.cancel()
+            await release()
+            guard let detach else { return Outcome(nil, validAt: state.sentAt) }
+            detach(state.sentAt)
+        }
+    }
+
+    /// Checks the key's version, and replaces a fence before it can be purged. Returns true if the
+    /// cluster does not reply, because `store` checks the version again.
+    private func isUnchanged(_ state: inout KeyState, _ fencedAt: inout Instant?) async -> Bool {
+        let age = fencedAt.map { SystemClock.instant() - $0 } ?? Self.maxFenceAge
+        if !state.hasValue, age >= Self.maxFenceAge {
+            guard let step = try? await send(.fill(ifVersion: state.version, nil)) else {
+                return true
+            }
+            guard step.reply == .ok else { return false }
+            (state.version, state.sentAt, fencedAt) = (step.version, step.sentAt, step.sentAt)
+            return true
+        }
+        guard let current = try? await inspect(.inspect, timeout: Self.maxFenceAge) else {
+            return true
+        }
+        guard current.version == state.version else { return false }
+        state = current
+        return true
+    }
+
+    /// Stores a result if the key still has the version in `state`. The callers receive the result
+    /// even if the cluster is unavailable or full.
+    private mutating func store(_ bytes: [UInt8]?, over state: KeyState) async -> Outcome {
+        let value = bytes.map { ComputeCommand.Value($0, policy.contentType, storedExpiration) }
+        for attempt in 1...Self.maxStoreAttempts {
+            do {
+                let step = try await send(.fill(ifVersion: state.version, value))
+                guard step.reply == .ok else { break }
+                if bytes == nil, let ttl = policy.notFoundTTL {
+                    let ttl = min(ttl, ComputeCommand.maxNotFoundTTL)
+                    await release(leaving: .init(fence: step.version, ttl: ttl))
+                }
+                return Outcome(bytes, validAt: step.sentAt)
+            } catch let failure as Failure where failure.isRetryable {
+                guard failure.isTransient, attempt < Self.maxStoreAttempts else {
+                    log("computed-value-not-stored", failure)
+                    break
+                }
+                try? await client.backOff(5 + attempt)
+            } catch {
+                return Outcome(error)
+            }
+        }
+        client.instruments?.increment(.unstoredComputations)
+        return Outcome(bytes, validAt: state.sentAt)
+    }
+
+    /// The expiry of the stored value, which includes the time for which it is served stale.
+    private var storedExpiration: Expiration {
+        switch policy.expiration {
+        case .never, .keep: .never
+        case .after(let ttl): .after(max(.milliseconds(1), ttl.clamped + policy.staleWindow))
+        case .at(let time): .at(time + policy.staleWindow)
+        }
+    }
+}
+
+/// The requests of a computation. All of them need a majority of the key's owners.
+extension Computation {
+    private var leaseTTL: Duration { client.configuration.computeLeaseTTL }
+
+    /// Sends `inspect` or `fence`.
+    func inspect(_ command: ComputeCommand, timeout: Duration? = nil) async throws -> KeyState {
+        let step = try await send(command, timeout: timeout)
+        var state = KeyState(version: step.version, hasValue: false, sentAt: step.sentAt)
+        if case .integer(let ttl) = step.reply {
+            (state.hasValue, state.ttl) = (true, ttl < 0 ? nil : .milliseconds(ttl))
+        }
+        return state
+    }
+
+    /// Tries to take the lease, and returns when the request was sent if it succeeded.
+    mutating func acquire() async throws -> Instant? {
+        mayHoldLease = true
+        let step = try await send(.acquire(holder: holder, ttl: leaseTTL, replacing: notFoundFence))
+        (mayHoldLease, notFoundFence) = (step.reply == .ok, nil)
+        if case .bytes(let text) = step.reply {
+            notFoundFence = Version(String(decoding: text, as: UTF8.self))
+        }
+        return mayHoldLease ? step.sentAt : nil
+    }
+
+    /// Renews the lease until the task is cancelled or the lease is lost.
+    private func keepRenewing(from start: Instant) async throws -> Never {
+        let command = AtomicCommand(.renew(holder: holder, ttl: leaseTTL))
+        try await client.keepRenewing(key, with: command, leaseTTL, from: start)
+    }
+
+    /// Releases the lease if this client may hold it. After two failures, the lease expires.
+    mutating func release(leaving result: ComputeCommand.NotFound? = nil) async {
+        guard mayHoldLease else { return }
+        mayHoldLease = false
+        let timeout = min(client.configuration.timeout, leaseTTL)
+        let command = ComputeCommand.release(holder: holder, result)
+        guard (try? await send(command, timeout: timeout)) == nil else { return }
+        // Callers do not wait for the end of an outage, but the lease would delay those after it.
+        Task { [self] in _ = try? await send(command, timeout: leaseTTL, failsFast: false) }
+    }
+
+    /// Sends a command from an unstructured task. Cancellation must neither prevent a release nor
+    /// abandon a request that the release could overtake.
+    func send(_ command: ComputeCommand, timeout: Duration? = nil, failsFast: Bool = true)
+        async throws
+        -> (reply: CommandReply, version: Version, sentAt: Instant)
+    {
+        let request = TypedRequest.outcome(of: AtomicCommand(command), on: key)
+        let sentAt = SystemClock.instant()
+        let reply = try await Task { [client, key] in
+            try await client.reply(
+                to: request.request, from: .owner(Partition(of: key)), timeout: timeout,
+                failsFast: failsFast && client.configuration.computesDuringOutage)
+        }.value
+        if let time = reply.time { client.flights.clockOffset = time - SystemClock.wall() }
+        let outcome = try request.output(in: try reply.response())
+        guard case .error(let text, _) = outcome.reply else {
+            return (outcome.reply, outcome.version, sentAt)
+        }
+        guard case .fill(_, _?) = command else { throw Failure(.badRequest, text) }
+        throw Failure(.tooLarge, String(text.trimmingPrefix("ERR ")))
+    }
+
+    /// Logs an error that no caller receives. Its text is left out, because it may contain a key.
+    func log(_ name: String, _ error: any Error) {
+        client.instruments?.log(
+            .warning, name, ["error": (error as? Failure)?.code.rawValue ?? "\(type(of: error))"])
+    }
 }

@@ -1,5 +1,6 @@
-import GrepvineDistCore
-import GrepvineTransport
+package import GrepvineDistCore
+package import GrepvineTransport
+import Synchronization
 
 /// Opening, polling and closing connections.
 extension ClientEventLoop {
@@ -202,10 +203,39 @@ extension ClientEventLoop {
             .delay(doublings: failures - 1).jittered(by: 0.5, using: &random)
     }
 
-    static let wrongPortAdvice = "this is not its RPC port (--port, 7946 by default)"
+    private static let wrongPortAdvice = "this is not its RPC port (--port, 7946 by default)"
 
     static func unreachable(_ link: NodeLink, _ reason: String) -> Failure {
         Failure(.unavailable, "\(link.address): \(reason)")
+    }
+
+    func connect(_ link: NodeLink, inProcess node: any InProcessNode) {
+        do {
+            let (pipe, id) = try node.connect(certificateName: tls?.certificateName)
+            let connection = Connection(
+                pipe, inputLimit: 2 * configuration.maxFrame,
+                outputLimit: 4 * configuration.maxFrame)
+            try poller.add(connection.descriptor, token: link.token, interest: .read)
+            (link.connection, link.interest, link.state) = (connection, .read, .handshaking)
+            inProcessConnection.store(id, ordering: .relaxed)
+            sendHello(link, connection)
+        } catch {
+            fail(link, Self.unreachable(link, (error as? Failure)?.message ?? "\(error)"))
+        }
+    }
+
+    /// Completes a read that the node in this process can serve at once, and returns whether it
+    /// did. It runs on the caller's thread, before the call is submitted.
+    func completeInProcess(_ call: PendingCall) -> Bool {
+        guard let node = configuration.inProcessNode, case .owner = call.target,
+            case .get(let key, let level, let atLeast) = call.request,
+            let (entry, time) = node.read(
+                key, level, atLeast: atLeast, on: inProcessConnection.load(ordering: .relaxed))
+        else { return false }
+        nearCache?.complete(call.request, response: .entry(entry))
+        call.finish(with: PendingCall.Reply(result: .success(.entry(entry)), time: time))
+        call.complete()
+        return true
     }
 }
 
@@ -269,4 +299,310 @@ extension ClientEventLoop {
             fail(link, Self.unreachable(link, "\(error)"))
         }
     }
+}
+
+/// The connection handshake and the handling of incoming frames.
+extension ClientEventLoop {
+    private func sendHello(_ link: NodeLink, _ connection: Connection) {
+        var hello = HandshakeHello(
+            role: .client, cluster: configuration.cluster ?? "", name: configuration.name)
+        hello.credentials = configuration.credentials?.value
+        let header = FrameHeader(kind: FrameKind.hello.rawValue, requestID: 0)
+        connection.output.appendFrame(header, body: hello.encoded())
+        markDirty(link)
+    }
+
+    func receive(_ link: NodeLink, _ connection: Connection) {
+        switch connection.fill(expecting: Self.readSize) {
+        case .read: link.health.recordInput()
+        case .wouldBlock: return
+        case .full: return fail(link, Self.unreachable(link, "input buffer limit exceeded"))
+        case .closed:
+            return fail(link, failure(of: connection, link, "connection closed by the node"))
+        case .failed:
+            return fail(link, failure(of: connection, link, "connection failed while receiving"))
+        }
+        while link.connection === connection, readFrame(link, connection) {}
+        // Release the memory of an unusually large reply instead of holding it until the connection
+        // closes.
+        connection.shrink(keeping: Self.retainedBufferSize)
+        decompressor.shrink(keeping: Self.retainedBufferSize)
+    }
+
+    /// The size of a read, which holds the replies to several full frames of small requests.
+    private static let readSize = 64 << 10
+    private static let retainedBufferSize = 1 << 20
+
+    /// Decodes and handles one frame. Returns false if the next frame is incomplete or invalid.
+    private func readFrame(_ link: NodeLink, _ connection: Connection) -> Bool {
+        // Safe: `readable` is valid until the input changes, which only `consume` below does.
+        let bytes = unsafe UnsafeRawBufferPointer(connection.input.readable)
+        switch unsafe decoder.decode(bytes) {
+        case .needMore: return false
+        case .invalid where link.state == .handshaking:
+            let reason = "the reply is not a Grepvine RPC frame, so \(Self.wrongPortAdvice)"
+            fail(link, Self.unreachable(link, reason))
+            return false
+        case .invalid(let error):
+            fail(link, Self.unreachable(link, "invalid Grepvine RPC frame: \(error)"))
+            return false
+        case .frame(let header, let body, let length):
+            do {
+                let body = unsafe try decompressedBody(header, body)
+                unsafe try handleFrame(header, body, link)
+            } catch {
+                fail(link, Self.unreachable(link, "malformed message: \(error)"))
+            }
+            connection.input.consume(length)
+            return true
+        }
+    }
+
+    private func decompressedBody(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer
+    ) throws(DecompressionError) -> UnsafeRawBufferPointer {
+        guard header.flags.contains(.compressed) else { return unsafe body }
+        return unsafe try decompressor.decompress(body, limit: configuration.maxFrame)
+    }
+
+    private func handleFrame(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, _ link: NodeLink
+    ) throws(MsgpackError) {
+        switch (link.state, FrameKind(rawValue: header.kind)) {
+        case (.handshaking, .welcome):
+            handleWelcome(link, unsafe try HandshakeWelcome(decoding: body))
+        case (.handshaking, .rejected):
+            fail(link, Self.rejection(link, unsafe try HandshakeRejection(decoding: body).failure))
+        case (.ready, .response):
+            let response = unsafe try Response(decoding: body)
+            recordClusterTime(header.clock)
+            track(response, to: header.requestID, on: link)
+            matchResponse(response, to: header.requestID, on: link)
+            observe(header.clock)
+            refreshIfStale(epoch: header.epoch, at: link.address)
+        case (.ready, .pong):
+            guard let pong = unsafe PongMessage(decoding: body) else { throw .invalid("a pong") }
+            handlePong(pong, header, on: link)
+        case (.ready, .writeReply), (.ready, .readReply), (.ready, .writeBatchReply),
+            (.ready, .versionBatchReply),
+            (.ready, .readBatchReply):
+            guard unsafe handleOwnerFrame(header, body, on: link) else {
+                throw .invalid("a replica reply")
+            }
+        default: throw .invalid("a frame kind other than \(header.kind)")
+        }
+    }
+
+    private func matchResponse(_ response: Response, to id: UInt64, on link: NodeLink) {
+        switch response {
+        case .topology(let announced) where id == 0: return handleAnnouncement(announced)
+        case .hits(let batch) where batch.summary == nil: link.openGreps.insert(batch.stream)
+        case .hits(let batch): link.openGreps.remove(batch.stream)
+        default: break
+        }
+        if let call = link.inFlight.removeValue(forKey: id) {
+            call.stage = .unrouted
+            return handleResponse(call, response, from: link)
+        }
+        // The call has already ended, but a stream that it opened on the node must be closed.
+        guard link.abandonedOpens.remove(id) != nil else { return }
+        let cancel: Request
+        switch response {
+        case .hits(let batch) where batch.summary == nil: cancel = .grepCancel(stream: batch.stream)
+        case .changes(let batch): cancel = .changesCancel(stream: batch.stream)
+        default: return
+        }
+        backlog.append(
+            PendingCall(
+                cancel, to: .connection(link.token),
+                timeout: configuration.timeout, at: now, isInternal: true))
+    }
+
+    private func handleWelcome(_ link: NodeLink, _ welcome: HandshakeWelcome) {
+        if let failure = handshakeFailure(for: welcome, from: link) { return fail(link, failure) }
+        instruments?.connected(to: link.address, welcome)
+        link.state = .ready
+        link.attemptDeadline = .distantFuture
+        link.failures = 0
+        link.lastFailure = nil
+        link.node = welcome.node
+        link.supportsBatches = configuration.maxFrame >= ClientRequestBatcher.maxReplySize
+        link.keepsAllInMemory = welcome.keepsAllInMemory
+        updateMemberLinks()
+        // Calls that wait for an unresponsive node may now have an alternative.
+        checkLiveness(at: now)
+        let queued = link.queue
+        link.queue = []
+        for call in queued {
+            call.stage = .unrouted
+            send(call, on: link)
+        }
+        refreshIfStale(epoch: welcome.epoch, at: link.address)
+    }
+
+    /// Returns a failure if a member's host name has resolved to another member because of an
+    /// outdated DNS record. The client's only connection is kept, because the topology may be
+    /// outdated instead.
+    private func staleNameFailure(reaching node: NodeID, on link: NodeLink) -> Failure? {
+        guard let topology, let reached = topology.member(node), reached.address != link.address,
+            topology.members.contains(where: { $0.address == link.address }),
+            SocketAddress(link.address) == nil, links.values.contains(where: { $0.state == .ready })
+        else { return nil }
+        return Self.unreachable(link, "the name resolves to another member, \(reached.name)")
+    }
+
+    /// Checks a node's protocol version, cluster name and cluster ID. Returns nil if they are
+    /// acceptable.
+    private func handshakeFailure(for welcome: HandshakeWelcome, from link: NodeLink) -> Failure? {
+        guard ProtocolVersion.supported.contains(welcome.protocolVersion) else {
+            let supported = ProtocolVersion.supported
+            return Failure(
+                .unsupportedProtocol,
+                "\(link.address) chose protocol version \(welcome.protocolVersion), this"
+                    + " client supports \(supported.lowerBound) to \(supported.upperBound)")
+        }
+        if let expected = configuration.cluster, expected != welcome.cluster {
+            return Failure(
+                .wrongCluster,
+                "\(link.address) belongs to cluster \"\(welcome.cluster)\", this client expects "
+                    + "cluster \"\(expected)\"")
+        }
+        let isConnected = links.values.contains { $0.state == .ready }
+        if welcome.clusterID == nil, !isConnected { mayHaveReformed = true }
+        guard let topology, let id = welcome.clusterID, id != topology.clusterID else {
+            return staleNameFailure(reaching: welcome.node, on: link)
+        }
+        // A re-formed cluster has a new ID. Reject it while any node of the old cluster is
+        // connected; otherwise discard the old topology and accept it.
+        guard isConnected else {
+            self.topology = nil
+            memberLinks = []
+            return nil
+        }
+        return Failure(
+            .wrongCluster,
+            "\(link.address) belongs to cluster \"\(welcome.cluster)\" (\(id)), this"
+                + " client is connected to cluster \"\(topology.cluster)\""
+                + " (\(topology.clusterID))")
+    }
+
+    private static func rejection(_ link: NodeLink, _ failure: Failure) -> Failure {
+        var failure = failure
+        failure.message = "\(link.address) rejected the handshake: \(failure.message)"
+        return failure
+    }
+}
+
+/// Detects nodes that are hung, dead or cut off, and moves calls away from them
+/// (docs/design/client.md).
+extension ClientEventLoop {
+    /// The silence after which calls that have a fallback stop waiting for a node.
+    private var outageSilence: Duration { max(.seconds(1), configuration.ownerTimeout) }
+
+    /// Sends the pings that are due, and handles the nodes that have not answered.
+    func checkLiveness() {
+        nextLivenessCheck = .distantFuture
+        // No call connects to a hung node, so only this shows that it has resumed.
+        for link in knownLinks where link.state == .idle && link.health.isUnresponsive {
+            if link.retryAt <= now { connect(link) } else { checkLiveness(at: link.retryAt) }
+        }
+        let active = links.values.filter { $0.state != .idle }.sorted { $0.address < $1.address }
+        for link in active { checkHealth(of: link) }
+        for link in active where link.health.isAvoided { rerouteCalls(from: link) }
+        guard links.values.contains(where: isDown) else { return }
+        for call in waitingCalls where call.failsFast && isClusterDown(for: call) {
+            finish(call, call.isRead ? .clusterDown : Failure.clusterDown.indefinite)
+        }
+    }
+
+    func checkLiveness(at time: Instant) { nextLivenessCheck = min(nextLivenessCheck, time) }
+
+    private func checkHealth(of link: NodeLink) {
+        if link.health.silentSince == nil, link.health.nextPing <= now {
+            link.health.recordProbe(at: now)
+            if link.state == .ready {
+                let header = FrameHeader(kind: FrameKind.ping.rawValue, requestID: 0)
+                link.connection?.output.appendFrame(header, body: [])
+                markDirty(link)
+            }
+        }
+        guard link.health.silentSince != nil else { return checkLiveness(at: link.health.nextPing) }
+        checkLiveness(at: now + min(configuration.ownerTimeout, LinkHealth.pingInterval / 2))
+        let silence = link.health.silence(at: now)
+        guard silence >= configuration.ownerTimeout else { return }
+        if !link.health.isUnresponsive { instruments?.avoiding(link) }
+        link.health.isUnresponsive = true
+        // A new connection may get through, but would end the calls that still want to wait.
+        if link.state == .ready,
+            silence >= max(configuration.timeout, configuration.connectTimeout),
+            link.openGreps.isEmpty || silence >= configuration.grepTimeout,
+            link.inFlight.values.allSatisfy({ $0.timeout < silence })
+        {
+            fail(link, Failure(.unavailable, "\(link.address) is not responding"))
+        }
+    }
+
+    /// Routes a node's unsent and repeatable calls again, if a better node can take them.
+    private func rerouteCalls(from link: NodeLink) {
+        let sent = link.inFlight.sorted { $0.key < $1.key }.map(\.value).filter(\.isRepeatable)
+        for call in link.queue + sent.filter({ $0.sendCount < Self.maxSends - 1 })
+        where selectLink(for: call)?.isPreferred == true {
+            detach(call)
+            backlog.append(call)
+        }
+    }
+
+    private func handlePong(_ pong: PongMessage, _ header: FrameHeader, on link: NodeLink) {
+        recordClusterTime(header.clock)
+        observe(header.clock)
+        refreshIfStale(epoch: header.epoch, at: link.address)
+        link.suspects = Set(pong.suspects)
+        // A node that is cut off from its peers suspects all of them, so one report is not enough.
+        let witnesses = memberLinks.filter { $0.state == .ready && !$0.health.isUnresponsive }
+        for member in memberLinks
+        where member.health.isSuspected || link.suspects.contains(member.member) {
+            let others = witnesses.filter { $0 !== member }
+            member.health.isSuspected =
+                2 * others.count { $0.suspects.contains(member.member) } > others.count
+        }
+    }
+
+    /// Whether every known node is down, or so many owners hang that the call can only time out.
+    func isClusterDown(for call: PendingCall) -> Bool {
+        guard memberLinks.isEmpty || memberLinks.contains(where: isDown) else { return false }
+        if knownLinks.allSatisfy(isDown) { return true }
+        guard let topology, let partition = call.partition else { return false }
+        let owners = topology.ownerIndexes(of: partition).map { memberLinks[Int($0)] }
+        // Other nodes may reach an owner to which the client cannot connect.
+        let lost = owners.count { isDown($0) && ($0.state == .ready || $0.health.isSuspected) }
+        let needsMajority = [nil, .quorum, .all].contains(call.request.consistency)
+        return needsMajority ? 2 * lost >= owners.count : lost == owners.count
+    }
+
+    /// Whether a node is silent, or has just failed to accept a connection.
+    private func isDown(_ link: NodeLink) -> Bool {
+        // A node that rejects the client is not an outage.
+        guard link.lastFailure?.code ?? .unavailable == .unavailable else { return false }
+        return !link.isAvailable(at: now) || link.health.silence(at: now) >= outageSilence
+    }
+}
+
+extension Failure {
+    static let clusterDown = Failure(.unreachable, "too few nodes are responding")
+}
+
+/// A node in the client's own process, which the client reaches without a socket
+/// (docs/design/client.md).
+package protocol InProcessNode: Sendable {
+    /// Returns whether the node has this address.
+    func isAt(_ address: Address) -> Bool
+
+    /// Opens a connection, on which the usual handshake follows. `certificateName` is the common
+    /// name of the client's certificate, if it has one.
+    func connect(certificateName: String?) throws(Failure) -> (pipe: MemoryPipe, id: UInt64)
+
+    /// Reads a key on the calling thread, with the rights of the connection `id`. Returns the
+    /// entry and the cluster time, or nil if the read must be sent as a request.
+    func read(_ key: Key, _ level: Consistency?, atLeast: Version?, on id: UInt64)
+        -> (entry: Entry?, time: WallTime)?
 }

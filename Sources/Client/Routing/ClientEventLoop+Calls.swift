@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import Synchronization
 
 /// Sending, retrying and completing calls.
 extension ClientEventLoop {
@@ -263,5 +264,313 @@ extension ClientEventLoop {
         }
         let detail = call.connectionFailures.map(\.cause).joined(separator: "; ")
         return Failure(.unreachable, "no node could be reached: \(detail); nothing was sent")
+    }
+}
+
+/// Selection of the node that receives a call.
+extension ClientEventLoop {
+    func link(to address: Address) -> NodeLink {
+        if let known = links[address] { return known }
+        let link = NodeLink(address)
+        links[address] = link
+        return link
+    }
+
+    /// Returns the link to send the call on, or nil if no node is left to try.
+    func selectLink(for call: PendingCall) -> NodeLink? {
+        if case .node(let address) = call.target { return untriedLink(address, for: call) }
+        if case .proxy(let address) = configuration.routing {
+            return untriedLink(address, for: call)
+        }
+        switch call.target {
+        case .owner(let partition):
+            return owner(of: partition, for: call)
+                ?? (isConfinedToZone(call) ? nil : anyNode(for: call))
+        case .anyNode(let first): return anyNode(for: call, first: first)
+        case .node, .connection: return nil
+        }
+    }
+
+    private func untriedLink(_ address: Address, for call: PendingCall) -> NodeLink? {
+        call.tried.contains(address) ? nil : link(to: address)
+    }
+
+    /// Returns the first connected owner that is not avoided, preferring one that is below
+    /// `maxInFlight` and not leaving. Otherwise returns one that is not backing off. Starts
+    /// connecting to the owners that it skips, for later calls.
+    private func owner(of partition: Partition, for call: PendingCall) -> NodeLink? {
+        guard let topology else { return nil }
+        var slow: NodeLink?
+        var connectable: [NodeLink] = []
+        // A call that no other node may take waits for the next attempt to connect.
+        var backingOff: NodeLink?
+        for index in coordinators(among: topology.ownerIndexes(of: partition), for: call) {
+            let link = memberLinks[Int(index)]
+            if !call.tried.isEmpty, call.tried.contains(link.address) { continue }
+            if link.state == .ready, !link.health.isAvoided {
+                // The link to a slow owner fills up with writes that other owners have already
+                // acknowledged.
+                if link.load < configuration.maxInFlight,
+                    link.membership == .staying
+                {
+                    return link
+                }
+                slow = slow ?? link
+            }
+            if link.state == .idle, link.retryAt <= now { connect(link) }
+            if link.isAvailable(at: now) { connectable.append(link) }
+            if backingOff == nil, isConfinedToZone(call) { backingOff = link }
+        }
+        return slow ?? connectable.first(where: \.isPreferred) ?? connectable.first {
+            $0.state == .ready
+        } ?? connectable.first ?? backingOff
+    }
+
+    /// Selects any untried node, since every node can serve every key. Prefers `first` if
+    /// connected, then a random connected node, then the first that is not backing off (seeds
+    /// before members), then the one whose backoff ends soonest. Nodes that are avoided, leaving or
+    /// outside the topology are used only if no other is available.
+    private func anyNode(for call: PendingCall, first: Address? = nil) -> NodeLink? {
+        var untried = candidates(first).filter { !call.tried.contains($0.address) }
+        if untried.contains(where: \.isPreferred) { untried.removeAll(where: \.health.isAvoided) }
+        if let preferred = untried.first, preferred.address == first, preferred.state == .ready {
+            return preferred
+        }
+        let staying = untried.filter { $0.membership == .staying && $0.isAvailable(at: now) }
+        if !staying.isEmpty { untried = staying }
+        let ready = untried.filter { $0.state == .ready }
+        if !ready.isEmpty { return ready.randomElement(using: &random) }
+        return untried.first(where: \.isPreferred) ?? untried.first { $0.isAvailable(at: now) }
+            ?? untried.min { $0.retryAt < $1.retryAt }
+    }
+
+    /// The links to all nodes that a call may use.
+    var knownLinks: [NodeLink] {
+        if case .proxy(let address) = configuration.routing {
+            [link(to: address)]
+        } else {
+            candidates(nil)
+        }
+    }
+
+    /// Returns the links to `first`, the seeds and the members, in that order and without
+    /// duplicates.
+    private func candidates(_ first: Address?) -> [NodeLink] {
+        var seen: Set<Address> = []
+        let named = (first.map { [$0] } ?? []) + configuration.seeds
+        return (named.map(link(to:)) + memberLinks).filter { seen.insert($0.address).inserted }
+    }
+
+    /// Rebuilds `memberLinks` after the topology or a connection has changed. A seed that turns out
+    /// to be a member becomes that member's link, so there is one connection per node.
+    func updateMemberLinks() {
+        guard let topology else { return }
+        // A former member's link may be disconnected, and is kept if it is a seed.
+        for link in memberLinks {
+            link.membership = Self.membership(of: topology.member(link.member))
+        }
+        var ready: [NodeID: NodeLink] = [:]
+        for link in links.values where link.state == .ready {
+            guard let node = link.node else { continue }
+            link.membership = Self.membership(of: topology.member(node))
+            // A pipe wins, and then the lower address, so that hash order does not matter.
+            if let other = ready[node], link.connection?.isInProcess != true,
+                other.connection?.isInProcess == true || other.address < link.address
+            {
+                continue
+            }
+            ready[node] = link
+        }
+        memberLinks = topology.members.map { member in
+            let link = ready[member.id] ?? link(to: member.address)
+            (link.member, link.membership) = (member.id, Self.membership(of: member))
+            link.isInOwnZone = member.zone == configuration.zone
+            link.isInProcess = configuration.inProcessNode?.isAt(link.address) == true
+            return link
+        }
+        if hasOutsideConnection { wake(at: now) }
+    }
+
+    /// Whether the client is connected to a node that is not a member.
+    private var hasOutsideConnection: Bool {
+        links.values.contains { $0.state == .ready && $0.membership == .outside }
+    }
+
+    private static func membership(of member: Member?) -> NodeLink.Membership {
+        guard let member else { return .outside }
+        return member.state == .leaving ? .leaving : .staying
+    }
+
+    /// Removes an idle link that has no queued calls and is not a seed, member or proxy.
+    func removeIfUnused(_ link: NodeLink) {
+        guard link.state == .idle, link.queue.isEmpty, !configuration.seeds.contains(link.address),
+            !memberLinks.contains(where: { $0 === link })
+        else { return }
+        if case .proxy(link.address) = configuration.routing { return }
+        links[link.address] = nil
+    }
+}
+
+/// Routing by the client's zone (docs/design/replication.md).
+extension ClientEventLoop {
+    /// Turns LOCAL_QUORUM into QUORUM if the client's zone has no local quorum for the key. An
+    /// owner elsewhere would otherwise count the replicas of its own zone.
+    private func resolveLocalQuorum(of call: PendingCall) {
+        guard let zone = configuration.zone, call.request.consistency == .localQuorum,
+            let topology, case .owner(let partition) = call.target,
+            topology.localQuorum(of: partition, in: zone) == nil
+        else { return }
+        call.setLevel(.quorum)
+    }
+
+    /// Whether only an owner in the client's zone may coordinate the call.
+    private func isConfinedToZone(_ call: PendingCall) -> Bool {
+        configuration.zone != nil && call.request.consistency == .localQuorum
+    }
+
+    /// The owners that may coordinate a call, best first, as indexes into `memberLinks`. Atomic
+    /// commands keep the topology's order, because the first owner proposes them.
+    private func coordinators(among owners: ArraySlice<UInt16>, for call: PendingCall)
+        -> ArraySlice<UInt16>
+    {
+        guard configuration.zone != nil || configuration.inProcessNode != nil else { return owners }
+        if case .atomic = call.request { return owners }
+        let local = owners.filter { memberLinks[Int($0)].isInOwnZone }
+        var order = isConfinedToZone(call) ? local : local + owners.filter { !local.contains($0) }
+        if let own = order.firstIndex(where: { memberLinks[Int($0)].isInProcess }) {
+            order.insert(order.remove(at: own), at: 0)
+        }
+        return order[...]
+    }
+}
+
+extension Request {
+    /// The consistency level that the request names, if any.
+    var consistency: Consistency? {
+        switch self {
+        case .get(_, let level, _), .set(_, _, _, _, let level, _), .delete(_, let level, _),
+            .expire(_, _, let level):
+            level
+        default: nil
+        }
+    }
+}
+
+/// Topology refresh. At most one request is in flight, and all calls that need its result wait for
+/// it.
+extension ClientEventLoop {
+    /// The minimum time between two refreshes. A rebalance can produce an epoch every 10 ms, and a
+    /// client that is behind only needs a node's help for the partitions that have changed.
+    private static let refreshInterval = Duration.milliseconds(100)
+
+    /// Returns whether a call must wait for the first topology. A feed needs it to continue after
+    /// the seeds have failed.
+    private func needsTopology(_ call: PendingCall) -> Bool {
+        memberLinks.isEmpty && topology == nil && routesDirectly
+            && (call.partition != nil || call.opensFeed)
+    }
+
+    /// Suspends a call until the topology has been refreshed. The call fails if there is still no
+    /// topology afterwards.
+    private func awaitTopology(_ call: PendingCall, first: Address? = nil) {
+        guard topologyWaiters.count < configuration.maxInFlight else {
+            return finish(
+                call,
+                Failure(
+                    .overloaded,
+                    "\(topologyWaiters.count) calls are waiting for the topology, the limit is"
+                        + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
+        }
+        wake(at: call.deadline)
+        call.stage = .awaitingTopology
+        topologyWaiters.append(call)
+        startRefresh(first: first)
+    }
+
+    /// Returns whether a node's epoch is newer than the client's. A nil epoch counts as newer.
+    private func isStale(comparedTo epoch: UInt64?) -> Bool {
+        guard routesDirectly, let known = topology?.epoch else { return false }
+        return epoch ?? .max > (mayHaveReformed ? 0 : known)
+    }
+
+    /// Starts a refresh, preferably from `address`, if `epoch` is newer than the client's topology
+    /// (rule P4) and the last refresh is long enough ago.
+    func refreshIfStale(epoch: UInt64, at address: Address?) {
+        guard isStale(comparedTo: epoch), refreshNotBefore <= now else { return }
+        startRefresh(first: address)
+    }
+
+    /// Adopts a topology that a node has sent unasked, because a rebalance has ended.
+    func handleAnnouncement(_ announced: Topology) {
+        if routesDirectly { adopt(announced) }
+    }
+
+    /// Fetches the topology unless a request is in flight. If it is too early, wakes the event loop
+    /// in time to fetch it for waiting calls.
+    func startRefresh(first: Address?) {
+        guard refreshCall == nil else { return }
+        guard topology == nil || refreshNotBefore <= now else { return wake(at: refreshNotBefore) }
+        let call = PendingCall(
+            .topology, to: .anyNode(first: first), timeout: configuration.timeout, at: now,
+            isInternal: true)
+        refreshCall = call
+        backlog.append(call)
+    }
+
+    private func handleRefreshResult(_ result: Result<Response, Failure>) {
+        refreshCall = nil
+        refreshNotBefore = topology == nil ? now : now + Self.refreshInterval
+        let waiting = topologyWaiters
+        topologyWaiters = []
+        for call in waiting { call.stage = .unrouted }
+        switch result {
+        case .success(.topology(let fetched)):
+            adopt(fetched)
+            for call in waiting { (call.tried, call.connectionFailures) = ([], []) }
+            backlog += waiting
+        case .success:
+            handleRefreshFailure(waiting, "unexpected response to a topology request", .badResponse)
+        case .failure(let failure): handleRefreshFailure(waiting, failure.cause, failure.code)
+        }
+    }
+
+    /// Resumes the waiting calls with the old topology, or fails them if there is none.
+    private func handleRefreshFailure(
+        _ waiting: [PendingCall], _ cause: String, _ code: Failure.Code
+    ) {
+        instruments?.topologyRefreshFailed(code)
+        guard topology == nil else {
+            backlog += waiting
+            return
+        }
+        let code = code == .timedOut || code == .disconnected ? Failure.Code.unreachable : code
+        for call in waiting { finish(call, Failure(code, "no topology: \(cause)")) }
+    }
+
+    /// Installs a topology if it is newer, has other addresses or belongs to another cluster.
+    private func adopt(_ fetched: Topology) {
+        mayHaveReformed = false
+        if let topology, topology.clusterID == fetched.clusterID, topology.epoch >= fetched.epoch {
+            // The addresses that members advertise to clients can change within an epoch.
+            guard topology.epoch == fetched.epoch,
+                topology.members.map(\.address) != fetched.members.map(\.address)
+            else { return }
+        }
+        topology = fetched
+        defaultLevels = (
+            fetched.settings.values["read-consistency"].flatMap { Consistency($0) },
+            fetched.settings.values["write-consistency"].flatMap { Consistency($0) }
+        )
+        instruments?.adopted(fetched)
+        sharedTopology.withLock { $0 = fetched }
+        // Eviction may have been enabled since the handshakes.
+        if fetched.settings.values["eviction", default: "noeviction"] != "noeviction" {
+            for link in links.values { link.keepsAllInMemory = false }
+        }
+        updateMemberLinks()
+        for link in Array(links.values) { removeIfUnused(link) }
+        // A client whose only node has left needs another one to tell it of later changes.
+        guard hasOutsideConnection else { return }
+        for link in memberLinks where link.state == .idle && link.retryAt <= now { connect(link) }
     }
 }

@@ -333,6 +333,72 @@ package struct ChunkedList: Hashable, Sendable {
             return chunks
         }
     }
+
+    /// One line of a list's chunk index: the chunk's name, element count and size.
+    ///
+    /// A chunk that a command has changed is *unstored* until the list is written. Such a chunk has
+    /// an empty name, and its elements follow as further columns, which is possible because tabs in
+    /// the data are escaped.
+    package struct Chunk: Hashable, Sendable {
+        /// The name from which the chunk's key is formed.
+        let name: [UInt8]
+        let elements: Int
+        let bytes: Int
+        /// The elements of an unstored chunk, separated by tabs.
+        private let columns: ArraySlice<UInt8>?
+
+        private static let tab = CollectionTextCodec.tab
+        private static let lineFeed = CollectionTextCodec.lineFeed
+
+        init(name: [UInt8], text: [UInt8]) {
+            self.name = name
+            (elements, bytes, columns) = (CollectionTextCodec.count(text), text.count, nil)
+        }
+
+        init(unstored text: [UInt8]) {
+            (name, elements, bytes) = ([], CollectionTextCodec.count(text), text.count)
+            columns = text.dropLast().map { $0 == Self.lineFeed ? Self.tab : $0 }[...]
+        }
+
+        /// Parses an index line without its line feed. Returns nil if it is malformed.
+        init?(line: ArraySlice<UInt8>) {
+            guard let nameEnd = line.dropFirst().firstIndex(of: Self.tab),
+                let countEnd = line[(nameEnd + 1)...].firstIndex(of: Self.tab)
+            else { return nil }
+            let sizeEnd = line[(countEnd + 1)...].firstIndex(of: Self.tab)
+            name = Array(line[line.startIndex + 1..<nameEnd])
+            guard name.isEmpty == (sizeEnd != nil) else { return nil }
+            elements = Self.number(line[nameEnd + 1..<countEnd])
+            bytes = Self.number(line[countEnd + 1..<(sizeEnd ?? line.endIndex)])
+            columns = sizeEnd.map { line[($0 + 1)...] }
+        }
+
+        /// Parses decimal digits without validation, for speed: an index can have thousands of
+        /// numbers.
+        private static func number(_ digits: ArraySlice<UInt8>) -> Int {
+            digits.reduce(0) { $0 &* 10 &+ Int($1 &- UInt8(ascii: "0")) }
+        }
+
+        var isStored: Bool { columns == nil }
+
+        /// Returns the chunk's elements, one per line, or nil if it is stored and not in `loaded`.
+        func text(in loaded: AvailableChunks) -> [UInt8]? {
+            guard let columns else { return loaded[name] }
+            return columns.map { $0 == Self.tab ? Self.lineFeed : $0 } + [Self.lineFeed]
+        }
+
+        /// Appends the chunk's line to an index.
+        func write(to index: inout [UInt8]) {
+            index.append(Self.tab)
+            index += name
+            index += "\t\(elements)\t\(bytes)".utf8
+            if let columns {
+                index.append(Self.tab)
+                index += columns
+            }
+            index.append(Self.lineFeed)
+        }
+    }
 }
 
 extension CollectionTextCodec {
@@ -366,5 +432,51 @@ extension CollectionTextCodec {
             end = (text.firstIndex(of: lineFeed) ?? text.endIndex - 1) + 1
         }
         return end - text.startIndex
+    }
+}
+
+/// The chunk names in the root record of a collection of any type. A name is the first field of
+/// each line that begins with a tab, except the first line.
+extension ChunkedList {
+    /// Returns the chunk names that a root record lists.
+    package static func names(in text: [UInt8]) -> [[UInt8]] {
+        guard text.first == CollectionTextCodec.tab else { return [] }
+        return nameRanges(in: text, from: 0, to: text.count).map { Array(text[$0]) }
+    }
+
+    /// Returns the names of the chunks that the `old` version of a collection's record lists but
+    /// the `new` version does not. Names are compared by hash, so a collision leaves a chunk to the
+    /// orphan collector.
+    package static func names(in old: [UInt8], missingFrom new: [UInt8]) -> [[UInt8]] {
+        // Skip the lines that the old and new records share at their start and end.
+        var (start, end) = old.commonEnds(with: new)
+        while start > 0, old[start - 1] != CollectionTextCodec.lineFeed { start -= 1 }
+        // A line that begins where the common end does may begin there in only one record.
+        end = max(0, end - 1)
+        func hash(_ name: Range<Int>, in text: [UInt8]) -> UInt64 {
+            unsafe FastHash.hash(text.span.bytes.extracting(name), seed: 0)
+        }
+        let remaining = Set(
+            nameRanges(in: new, from: start, to: new.count - end).map { hash($0, in: new) })
+        return nameRanges(in: old, from: start, to: old.count - end)
+            .filter { !remaining.contains(hash($0, in: old)) }.map { Array(old[$0]) }
+    }
+
+    /// Returns the byte ranges of the names on the lines that begin in `start..<end`.
+    private static func nameRanges(in record: [UInt8], from start: Int, to end: Int) -> [Range<Int>]
+    {
+        let text = unsafe record.span.bytes
+        var names: [Range<Int>] = []
+        var start = start > 0 ? start : text.lineFeedOffset(from: 0) + 1
+        while start < end, text[start] == CollectionTextCodec.tab {
+            let lineEnd = text.lineFeedOffset(from: start)
+            var nameEnd = start + 1
+            while nameEnd < lineEnd, text[nameEnd] != CollectionTextCodec.tab { nameEnd += 1 }
+            // A client can store elements that begin with a tab and are too long for a chunk's key.
+            let name = start + 1..<nameEnd
+            if !name.isEmpty, name.count <= ChunkBuilder.maxNameLength { names.append(name) }
+            start = lineEnd + 1
+        }
+        return names
     }
 }

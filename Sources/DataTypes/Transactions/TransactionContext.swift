@@ -30,7 +30,7 @@ package struct TransactionContext: Sendable {
     package var meter = RunMeter()
     /// The number of elements that a multi-key command may process, and that the running one has.
     package var maxInputCount = 1 << 20
-    var inputCount = 0
+    private var inputCount = 0
     private var hasUpdates = false
     /// The command to use for retries of a blocking command, if it differs from the original.
     package var rewrittenCommand: [[UInt8]]?
@@ -435,5 +435,31 @@ package struct TransactionContext: Sendable {
     /// Returns a key's name as clients see it, without the database prefix.
     func name(of key: Key) -> [UInt8] {
         DatabaseKeyPrefix.name(of: key.bytes, in: database) ?? key.bytes
+    }
+}
+
+/// The limit on the inputs of one multi-key command, which cannot be interrupted.
+extension TransactionContext {
+    /// The bytes of text that take about as long to process as one element of a collection.
+    static let bytesPerInput = 256
+
+    /// Declares the keys whose entire values the command will process, and counts their elements
+    /// before any chunk is loaded. Each existing key counts as at least `minCount`.
+    mutating func prepare(inputs keys: [[UInt8]], minCount: Int = 1) throws(CommandFailure) {
+        try prepare(keys.map { Key($0) })
+        for key in keys {
+            guard let value = try stored(key) else { continue }
+            // Bitmaps are combined with vector instructions.
+            let unit = value.contentType.isCollection ? 64 : 1024
+            try countInputs(max(minCount, value.elementCount, value.totalSize / unit))
+        }
+    }
+
+    mutating func countInputs(_ count: Int) throws(CommandFailure) {
+        inputCount += count
+        guard inputCount > maxInputCount else { return }
+        throw CommandFailure(
+            text: "ERR the inputs count as at least \(inputCount) elements, the limit is"
+                + " \(maxInputCount) (script-time-limit, client-memory); nothing was written")
     }
 }

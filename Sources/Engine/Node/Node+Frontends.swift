@@ -1,8 +1,11 @@
 package import GrepvineDataTypes
 package import GrepvineDistCore
+import GrepvineGossip
 import GrepvineQueries
 package import GrepvineReplication
+package import GrepvineServices
 package import GrepvineStorage
+package import GrepvineTransport
 
 /// Entry points that front ends call without building a `Request`: fast-path GET and SET,
 /// transactions and listings.
@@ -108,5 +111,145 @@ extension Node {
         guard requireTopology(request) else { return }
         keyspaceQueries.listAtQuorum(
             selection, prefixes: prefixes, from: cursor, request, &context, replica)
+    }
+}
+
+/// The only ways in which front ends and the runtime change the local replica.
+///
+/// Each method takes the whole node. The server keeps its node in a class property, where separate
+/// accesses to `replica` and `context` in one call would violate exclusivity.
+extension Node {
+    /// Reads from the local store if the consistency level needs no other replica. The record is
+    /// valid until the next mutation.
+    @inline(__always)
+    package mutating func readLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?
+    ) -> LocalReplica.LocalRead {
+        replica.readLocally(key, partition, hash, level: level, &context)
+    }
+
+    /// Writes to the local store if this node is the key's only owner.
+    @inline(__always)
+    package mutating func writeLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
+        value: UnsafeRawBufferPointer, expiry: WallTime?, level: Consistency?
+    ) -> LocalReplica.LocalWrite {
+        replica.writeLocally(
+            key, partition, hash, value: value, expiry: expiry, level: level, &context)
+    }
+
+    /// Whether a GET or SET accesses the local store immediately, which makes prefetching
+    /// worthwhile.
+    package func accessesStoreImmediately(readingAt level: Consistency?) -> Bool {
+        replica.accessesStoreImmediately(readingAt: level, context)
+    }
+
+    /// Serves a frame from a client that coordinates its own reads and writes.
+    ///
+    /// - Parameter served: The number of items served before an earlier call for this frame paused.
+    package mutating func serveDirectClient(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after served: Int,
+        for holder: MemoryHolder, output: inout IOBuffer
+    ) -> DirectClientHandler.Progress {
+        antiEntropy.lastServed = context.now.instant
+        return directClientHandler.handle(
+            header, body, after: served, for: holder, output: &output, &context, &replica)
+    }
+
+    /// Stores a hint for a write that a client coordinated and an owner missed. Returns false if
+    /// the message is malformed.
+    package mutating func storeHint(fromClient body: UnsafeRawBufferPointer) -> Bool {
+        defer { dispatchEvents() }
+        return handoff.storeHint(fromClient: body, &context, replica)
+    }
+
+    /// Answers the reads that were waiting for promises that have now ended.
+    mutating func resumeDeferredReads() {
+        while let hash = replica.takeFreedKey() {
+            guard !replica.deferredReads.isEmpty else { continue }
+            let promised = replica.promises.ballot(of: hash)
+            let plainReads = replica.deferredReads.removePlainReads(of: hash, promised: promised)
+            for read in plainReads { answer(read) }
+            while let read = replica.takeReadyPrepare(of: hash) { answer(read) }
+        }
+    }
+
+    mutating func answer(_ read: DeferredRead) {
+        if read.sender == context.id {
+            reads.readLocalReplica(
+                wantsValue: read.wantsValue, for: read.request, mayWait: false, &context, &replica)
+        } else {
+            replica.answer(read, &context)
+        }
+        dispatchEvents()
+    }
+
+    /// Subscribes a client, and collects keyspace notifications if the subscription needs them.
+    package mutating func subscribe(
+        _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8]
+    ) {
+        pubSub.subscribe(client, to: kind, name, &context, &replica)
+    }
+
+    /// Validates the handshake of a peer or client and returns the reply.
+    package mutating func handleHello(
+        _ hello: HandshakeHello, from address: String
+    ) -> Result<HandshakeWelcome, HandshakeError> {
+        let reply = context.handleHello(hello, from: address, isPersistent: replica.isPersistent)
+        guard case .success = reply, let peer = hello.sender, let moved = hello.address else {
+            return reply
+        }
+        // The handshake has shut out the previous boot, which can learn that only through gossip.
+        stepGossip { $0.connected(by: peer, at: moved, now: $1, into: &$2) }
+        dispatchEvents()
+        return reply
+    }
+
+    /// Returns a memory page that the store will soon write to, so that another thread can take the
+    /// page fault in advance.
+    package mutating func takeUpcomingPage() -> HugePageToPrefault? {
+        guard let page = replica.takeUpcomingPage() else { return nil }
+        return recovery.isReceiving && !recovery.moves.pacer.isUnderLoad(context)
+            ? page.alternate : page
+    }
+
+    /// Calls `body` with the replica and the context in a single access to the node.
+    mutating func withReplica<Value>(
+        _ body: (inout LocalReplica, inout NodeContext) -> Value
+    ) -> Value {
+        body(&replica, &context)
+    }
+}
+
+// The write-ahead log and checkpoints.
+extension Node {
+    /// Calls `body` with the bytes appended to the log since the last call.
+    package mutating func drainLog(
+        _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
+    ) {
+        replica.drainLog(body)
+    }
+
+    /// Reports that the log has been synced up to an earlier value of `store.logEnd`.
+    package mutating func recordSync(upTo position: LogPosition) {
+        replica.recordSync(upTo: position)
+    }
+
+    /// Compacts until a log file can be deleted, if at least `minDeadBytes` can be reclaimed.
+    package mutating func compactForLogSpace(minDeadBytes: Int) {
+        replica.compactForLogSpace(minDeadBytes: minDeadBytes)
+    }
+
+    /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
+    package mutating func makeCheckpoint() -> (checkpoint: Checkpoint, freed: [UInt64]) {
+        replica.makeCheckpoint(context)
+    }
+
+    /// Reports that a checkpoint is on disk.
+    package mutating func checkpointWasWritten(_ sequence: UInt64) {
+        replica.checkpointWasWritten(sequence, &context)
+        tombstoneGC.checkpointWasWritten(sequence, &context)
+        recovery.advanceMoves(&context, &replica)
+        dispatchEvents()
     }
 }

@@ -1,9 +1,10 @@
 import GrepvineDataTypes
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineQueries
-import GrepvineReplication
-import GrepvineServices
+package import GrepvineReplication
+package import GrepvineServices
+import GrepvineStorage
 
 /// Validation and dispatch of client requests from all front ends.
 extension Node {
@@ -230,4 +231,499 @@ extension Node {
     private static let chaosDisabled = Failure(
         .notEnabled, "chaos is off: start the node with --enable-chaos")
 
+}
+
+/// Backpressure for front ends, so that valid requests wait instead of being rejected. A front end
+/// starts a request only while the node has capacity, and no faster than its client reads the
+/// replies.
+extension Node {
+    /// Whether front ends may start more requests.
+    package var canAcceptRequests: Bool {
+        !isHoldingRequests && context.hasCapacity(reads, writes, atomicCommands)
+    }
+
+    /// Estimated bytes that a read will return.
+    package func expectedBytes(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Int {
+        reads.expectedBytes(key, hash, context, replica)
+    }
+
+    /// Estimated bytes that a read will return, for a key that has not been hashed yet.
+    package func expectedBytes(_ key: UnsafeRawBufferPointer) -> Int {
+        expectedBytes(key, replica.store.hash(of: key, partition: Slot(of: key.bytes).partition))
+    }
+
+    /// Whether a request for the key would start immediately, because the connection has no earlier
+    /// request for it in flight.
+    package func isKeyIdle(_ key: UnsafeRawBufferPointer, for session: UInt64) -> Bool {
+        context.replies.order.isIdle(PerKeySequencer.queueID(of: session, key.bytes))
+    }
+
+    /// Estimates the bytes that a request holds until its reply is sent; nil if the request
+    /// involves no value.
+    package func expectedBytes(_ request: Request) -> Int? {
+        switch request {
+        case .set(_, let value, _, _, _, _): value.count
+        case .ingest(let batch): batch.documents.size
+        case .atomic(_, let command) where command.isCollectionRead:
+            command.size + CollectionPageRequest.maxPageSize
+        case .atomic(let key, let operation):
+            operation.size + key.bytes.withUnsafeBytes { expectedBytes($0) }
+        case .get(let key, _, _), .delete(let key, _, _), .expire(let key, _, _),
+            .trackedGet(let key, _):
+            key.bytes.withUnsafeBytes { expectedBytes($0) }
+        default: nil
+        }
+    }
+
+    /// Holds back client requests until the node has tried to connect to each member and has
+    /// learned the cluster time, for at most `StartupWait.limit`.
+    package mutating func holdRequestsWhileConnecting() {
+        startupWait = StartupWait(deadline: context.now.instant + StartupWait.limit)
+        updateStartupWait(after: .wake)
+    }
+
+    /// Ends the wait if it is over. The periodic work wakes the node in time for the deadline.
+    mutating func updateStartupWait(after event: NodeEvent) {
+        if case .linkDown(let peer) = event { startupWait?.unreached.insert(peer) }
+        guard let wait = startupWait else { return }
+        isHoldingRequests = wait.holdsRequests(context)
+        if !isHoldingRequests { startupWait = nil }
+    }
+
+    /// Reserves memory for the reply and returns true, or queues the work and returns false.
+    mutating func admit(_ work: MemoryBudget.Continuation, _ id: RequestID) -> Bool {
+        context.replies.endReservation(of: id, replySize: nil)
+        let estimate = estimateReply(to: work)
+        return context.admit(work, estimate, id)
+    }
+
+    /// Continues the work for which the `MemoryBudget` has room. The runtime calls this when it has
+    /// counted all replies, and again after it has taken the new effects.
+    package mutating func grantMemory() {
+        while context.isDrained, let waiter = context.budget.grantNext(at: context.now.instant) {
+            switch waiter.continuation {
+            case .effect(let effect): context.effects.append(effect)
+            case .event(let event): context.events.append(event)
+            case .request(_, let id, _, _), .transaction(_, let id): start(waiter, id)
+            }
+            dispatchEvents()
+            // As after a batch, everything that has become ready is started.
+            isBatching = true
+            endBatch()
+        }
+    }
+
+    private mutating func start(_ waiter: MemoryBudget.Waiter, _ id: RequestID) {
+        let outer = context.enter(context.spans.span(of: id))
+        defer { context.enter(outer) }
+        let estimate = estimateReply(to: waiter.continuation)
+        context.budget.hold(estimate.bytes, for: waiter.holder)
+        if case .transaction(let transaction, _) = waiter.continuation {
+            return transactions.run(transaction, id, &context, &replica)
+        }
+        guard case .request(let request, _, let written, var end) = waiter.continuation else {
+            return
+        }
+        // A write must not start late, because its client may have given up and gone on.
+        if case .atomic(_, let command) = request,
+            !context.replies.sessionsWithoutDeadlines.contains(id.session),
+            (command.batchedCommands ?? [command]).contains(where: \.mayWrite)
+        {
+            let text = "timed out waiting for memory (client-memory); nothing was written"
+            guard context.now.instant < end else {
+                return context.reply(.failure(Failure(.overloaded, text)), to: id)
+            }
+        } else {
+            let delay = context.now.instant - waiter.since
+            context.replies.order.extendDeadlines(in: id.keyOrderTicket, by: delay)
+            end = end + delay
+        }
+        execute(request, id, after: written, until: end)
+    }
+
+    private mutating func estimateReply(to work: MemoryBudget.Continuation)
+        -> ReplyEstimate
+    {
+        var estimate = ReplyEstimate()
+        switch work {
+        case .request(.get(let key, _, _), _, _, _), .request(.trackedGet(let key, _), _, _, _):
+            estimate.bytes = key.bytes.withUnsafeBytes { expectedBytes($0) }
+        case .request(.atomic(let key, let command), _, _, _):
+            replySizes.add(command, on: key, to: &estimate, &context, &replica)
+            estimate.bytes += replica.writeMemory(of: command, on: key)
+        case .request, .effect, .event: break
+        case .transaction(let transaction, _):
+            return replySizes.estimate(transaction, &context, &replica)
+        }
+        return estimate
+    }
+
+    package mutating func expectedReplySize(of command: AtomicCommand, on key: Key) -> Int {
+        replySizes.expectedReplySize(of: command, on: key, &context, &replica)
+    }
+
+    package func mayBeChunked(_ key: UnsafeRawBufferPointer, readBy session: UInt64) -> Bool {
+        replySizes.mayBeChunked(key, readBy: session, context, replica)
+    }
+
+    package mutating func recordChunkedKey(_ key: Key) {
+        replySizes.recordChunkedKey(key, context, replica)
+    }
+}
+
+/// The steps of atomic commands that the node runs for many keys at once.
+extension Node {
+    /// Starts the next Paxos round of every key that is ready for one.
+    mutating func startRounds() {
+        while let queue = atomicCommands.proposer.takeReady(replica.store) {
+            let outer = context.enter(queue.span?.isOpen == true ? queue.span : nil)
+            defer { context.enter(outer) }
+            startRound(of: queue)
+            dispatchEvents()
+        }
+    }
+
+    mutating func startRound(of queue: CommandQueue) {
+        guard let read = atomicCommands.proposer.startRound(of: queue, &context, &replica) else {
+            return
+        }
+        reads.read(read, &context, &replica)
+    }
+
+    /// Continues the postponed work until the time slice is over.
+    mutating func resumePostponed() {
+        while let (event, span) = context.takePostponed() {
+            let outer = context.enter(span)
+            defer { context.enter(outer) }
+            context.events.append(event)
+            dispatchEvents()
+        }
+    }
+
+    /// Starts the transactions that no longer wait for others on this node.
+    mutating func startQueuedTransactions() {
+        while let (id, request) = transactions.takeReady() {
+            let outer = context.enter(request.flatMap { context.spans.span(of: $0) })
+            defer { context.enter(outer) }
+            transactions.startQueued(id, &context, &replica)
+            dispatchEvents()
+        }
+    }
+
+}
+
+/// The front ends' entry points to `AccessControl`, which documents them.
+extension Node {
+    /// Whether connections have the rights of the `default` user without logging in.
+    package var allowsAnonymousClients: Bool { access.anonymousEntry(context) != nil }
+
+    package mutating func openCaller(_ origin: ConnectionOrigin, session: UInt64) -> Caller {
+        let caller = access.openCaller(origin, session: session, &context)
+        context.budget.setUser(caller.name, of: session)
+        return caller
+    }
+
+    package mutating func logIn(_ caller: inout Caller, _ credentials: Credentials, _ id: RequestID)
+        -> LoginResult
+    {
+        defer { context.budget.setUser(caller.name, of: caller.session) }
+        return access.logIn(&caller, credentials, id, &context)
+    }
+
+    package mutating func completeLogin(_ caller: inout Caller) -> Failure? {
+        defer { context.budget.setUser(caller.name, of: caller.session) }
+        return access.completeLogin(&caller, &context)
+    }
+
+    package mutating func revalidate(_ caller: inout Caller) -> Bool {
+        access.revalidate(&caller, &context)
+    }
+
+    package mutating func authorize(
+        _ caller: inout Caller, _ operation: @autoclosure () -> Operation,
+        in scene: String = "toplevel", isRepeated: Bool = false
+    ) -> AccessDenial? {
+        access.authorize(&caller, operation(), in: scene, isRepeated: isRepeated, &context)
+    }
+
+    /// Starts a request that the front end has authorised with `request.rule`, and audits it. The
+    /// response is `.access` or a failure.
+    ///
+    /// - Parameter knownCommands: Tells whether a name is that of a command or subcommand.
+    package mutating func submit(
+        _ request: AccessRequest, by caller: Caller, _ id: RequestID,
+        knownCommands: (String) -> Bool
+    ) {
+        guard topology != nil else { return context.reply(.failure(notReadyFailure), to: id) }
+        do throws(Failure) {
+            let change = try access.begin(
+                request, by: caller, id, isCommand: { knownCommands($0) || Role.mentions($0) },
+                &context)
+            if let change { propose(change) }
+        } catch {
+            context.reply(.failure(error), to: id)
+        }
+    }
+
+    mutating func propose(_ pending: AccountChangeQueue.Pending) {
+        rebalancer.submit(.accounts(pending.change, id: pending.id), &context)
+        stepRebalance()
+        dispatchEvents()
+    }
+}
+
+/// Dispatch for `IngestQueue`, which documents the calls of the front ends.
+extension Node {
+    package mutating func nextKeyStem(tag: [UInt8]? = nil) -> [UInt8] {
+        ingest.nextKeyStem(tag: tag, context)
+    }
+
+    package mutating func admitIngestRequest() -> Failure? { ingest.admitRequest(&context) }
+
+    package mutating func mustHoldIngest(size: Int, count: Int, reserved: Int, isStream: Bool)
+        throws(Failure) -> Bool
+    {
+        try ingest.mustHold(
+            size: size, count: count, reserved: reserved, isStream: isStream, context, &replica)
+    }
+
+    /// When `advanceIngest` next has work. The periodic work notices deadlines.
+    var nextIngestStep: Instant {
+        guard !ingest.batches.isEmpty else { return .distantFuture }
+        let hasReplies = context.replies.components.hasReplies(for: .ingest)
+        let hasWork = hasReplies || canStartDocument && ingest.current != nil
+        return hasWork ? context.now.instant : .distantFuture
+    }
+
+    private var canStartDocument: Bool {
+        ingest.hasRoom(generalRequests: writes.generalPath.count + reads.generalPath.count)
+            && canAcceptRequests
+    }
+
+    /// Starts one slice of documents, and replies to the batches that are finished.
+    mutating func advanceIngest() {
+        guard !ingest.batches.isEmpty else { return }
+        ingest.beginSlice(&context)
+        while let batch = ingest.current, ingest.hasDocument(in: batch), canStartDocument {
+            let outer = context.enter(ingest.batches[batch].span)
+            defer { context.enter(outer) }
+            repeat {
+                if let write = ingest.takeDocument(of: batch, context) { start(write, of: batch) }
+            } while ingest.hasDocument(in: batch) && canStartDocument
+            for write in ingest.takeDeferredWrites(of: batch) {
+                handleRequest(write.request, write.id, deadline: nil)
+            }
+        }
+        dispatchEvents()
+        ingest.endSlice(&context)
+    }
+
+    private mutating func start(_ write: DocumentWrite, of batch: Int) {
+        let hash = write.key.withUnsafeBytes {
+            replica.store.hash(of: $0, partition: Slot(of: $0.bytes).partition)
+        }
+        let hasBegun = write.withUnsafeBytes { key, value in
+            guard !write.contentType.isCollection else { return false }
+            return writes.begin(
+                setting: key, hash, to: value, contentType: write.contentType,
+                expiry: write.expiry, level: write.level, write.id, &context)
+        }
+        if hasBegun { return ingest.countStarted(1, of: batch) }
+        if ingest.deferOrStore(write, hash, of: batch, &context, &replica) { return }
+        ingest.countStarted(1, of: batch)
+        handleRequest(write.request, write.id, deadline: nil)
+        dispatchEvents()
+    }
+}
+
+/// Dispatch for `JobCoordinator`.
+extension Node {
+    /// Starts a request that the front end has authorised with `CommandRule.jobs`. The response is
+    /// `.job` or a failure.
+    package mutating func submit(_ request: JobRequest, by caller: Caller, _ id: RequestID) {
+        guard requireTopology(id) else { return }
+        if let failure = jobs.overload() { return context.reply(.failure(failure), to: id) }
+        jobs.submit(request, by: caller, id, &context)
+        performJobActions()
+        // Outside `handle`, nothing else starts the atomic commands that have been queued.
+        if !isBatching { endBatch() }
+    }
+
+    /// Delivers the responses that have arrived, and starts the work that is due.
+    mutating func stepJobs() {
+        for case (let number, let response?) in context.replies.components.take(for: .job) {
+            jobs.receive(response, to: number, &context)
+            performJobActions()
+        }
+        while jobs.resumeDelayed(&context) { performJobActions() }
+        jobs.pollIfDue(&context)
+        performJobActions()
+        guard jobs.beginStep(access.table, context) else { return }
+        while canAcceptRequests, jobs.issueCommand() { performJobActions() }
+        jobs.endStep(&context)
+        performJobActions()
+    }
+
+    mutating func performJobActions() {
+        while let action = jobs.takeAction(&context) {
+            switch action {
+            case .request(let request, let id, let timeout):
+                handleRequest(request, id, deadline: timeout)
+                dispatchEvents()
+            case .closeGreps: greps.sessionClosed(RequestOrigin.job.session, &context)
+            }
+        }
+    }
+}
+
+/// Runs the streams of changes, and their reads and greps.
+extension Node {
+    /// The number of steps after which the streams yield to other events.
+    private static let maxFeedSteps = 32
+
+    @inline(__always)
+    var hasFeedWork: Bool { feeds.hasWork || context.replies.components.hasReplies(for: .feed) }
+
+    /// Exempts a stream from the idle timeout. It then lasts until it is cancelled or its session
+    /// is closed.
+    package func keepStreamOpen(_ stream: UInt64, of session: UInt64) {
+        feeds.keepOpen(stream, of: session)
+    }
+
+    /// Runs the streams that have work. If work is left, the node wakes again immediately.
+    @inline(never)
+    mutating func stepFeeds() {
+        let outer = context.enter(nil)
+        defer { context.enter(outer) }
+        for _ in 0..<Self.maxFeedSteps {
+            guard hasFeedWork else { return }
+            passHitsToFeeds()
+            for action in feeds.step(&context, replica) { perform(action) }
+            dispatchEvents()
+            publishStoreChanges()
+        }
+    }
+
+    private mutating func passHitsToFeeds() {
+        for case (let id, let response?) in context.replies.components.take(for: .feed) {
+            if let stream = feeds.recipient(of: id), stream.search?.id == id {
+                stream.receiveHits(response, &context)
+            } else if case .hits(let batch) = response {
+                greps.closeStream(batch.stream, &context)
+            }
+        }
+    }
+
+    private mutating func perform(_ action: FeedAction) {
+        switch action {
+        case .read(let key, let version, let id):
+            guard feeds.beginRead(key, atLeast: version, id: id, &context) else { return }
+            reads.read(
+                key, level: .one, atLeast: version, purpose: .feed(id),
+                deadline: context.now.instant + context.timeouts.retry * 2, &context, &replica)
+        case .grep(.grepNext(let stream), let id):
+            greps.next(stream, RequestID(.feed, number: id), &context, replica)
+        case .grep(.grep(let query), let id):
+            greps.begin(
+                query, RequestID(.feed, number: id), deadline: FeedSearch.grepDeadline, &context,
+                replica)
+        case .grep(let request, _): preconditionFailure("\(request) is not a grep")
+        case .cancelGrep(let stream, let id):
+            let waiting = greps.streams.first {
+                $0.value.pendingRequest == RequestID(.feed, number: id)
+            }
+            if let stream = stream ?? waiting?.key { greps.closeStream(stream, &context) }
+        }
+    }
+}
+
+/// Distribution of the store's changes to their consumers.
+extension Node {
+    /// Sends the invalidations that the latest changes cause, and runs the streams of changes.
+    /// `handle` and `endBatch` do so; a front end that changes the store in another way must call
+    /// this afterwards.
+    @inline(__always)
+    package mutating func publishChanges() {
+        publishStoreChanges()
+        if hasFeedWork { stepFeeds() }
+    }
+
+    @inline(__always)
+    mutating func publishStoreChanges() {
+        if hasUnpublishedChanges { publishPendingChanges() }
+    }
+
+    @inline(__always)
+    private var hasUnpublishedChanges: Bool {
+        replica.store.keyChanges.hasBatch || tracker.hasOutput || holders.hasOutput
+    }
+
+    @inline(never)
+    private mutating func publishPendingChanges() {
+        // A tracker and an owner on the same node exchange their messages as events.
+        repeat {
+            distributeChanges()
+            holders.send(&context, &replica)
+            dispatchEvents()
+            tracker.send(&context)
+            dispatchEvents()
+        } while hasUnpublishedChanges
+    }
+
+    /// Passes the store's changes to keyspace notifications and to tracking (rule I1).
+    mutating func distributeChanges() {
+        guard replica.store.keyChanges.hasBatch else { return }
+        let batch = replica.keyChanges.take()
+        context.metrics.tracking.droppedChanges += UInt64(batch.droppedCount)
+        pubSub.collect(batch.changes, &context)
+        if batch.hasFlush { tracker.invalidateAll() }
+        holders.apply(batch, &context, &replica)
+    }
+}
+
+/// Client-side caching for front ends.
+extension Node {
+    package var trackingClientCount: Int { tracker.clients.count }
+    package var trackedKeyCount: Int { tracker.table.count }
+
+    /// Turns CLIENT TRACKING on for a Redis connection, or changes its options. The connection must
+    /// then read the keys that it caches with `Request.trackedGet`; the response is `.entry`.
+    package mutating func startTracking(_ session: UInt64, _ options: TrackingOptions) {
+        tracker.open(session, options, &context)
+        dispatchEvents()
+    }
+
+    package mutating func stopTracking(_ session: UInt64) {
+        tracker.close(session, &context)
+        dispatchEvents()
+    }
+
+    /// Invalidates all keys of a connection, if it has any, because its permissions have changed.
+    package mutating func invalidateTrackedKeys(of session: UInt64) {
+        tracker.invalidateAll(of: session)
+        publishChanges()
+    }
+
+    /// Announces a tracking Redis connection's write of one key, before it is submitted.
+    package mutating func beginOwnWrite(of key: Key, by session: UInt64) {
+        tracker.beginWrite(of: key, by: session, isOnlyWrite: false, now: context.now.instant)
+    }
+
+    /// Ends a write that `beginOwnWrite` has announced. Returns whether the connection must follow
+    /// its reply with an invalidation of the key.
+    package mutating func finishOwnWrite(of key: Key, by session: UInt64, _ response: Response)
+        -> Bool
+    {
+        defer { publishChanges() }
+        return tracker.finishOwnWrite(of: key, by: session, response, &context)
+    }
+
+    private mutating func startTrackedRead(
+        _ key: Key, _ id: RequestID, atLeast: Version, until end: Instant
+    ) {
+        tracker.beginRead(of: key, id, now: context.now.instant)
+        reads.read(
+            key, level: .quorum, atLeast: atLeast, purpose: .trackedGet(id), deadline: end,
+            &context, &replica)
+    }
 }

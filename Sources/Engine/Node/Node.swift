@@ -4,6 +4,7 @@ package import GrepvineQueries
 package import GrepvineReplication
 package import GrepvineServices
 package import GrepvineStorage
+import GrepvineTransport
 
 /// One cluster node as a deterministic state machine: it takes an event and the time, and produces
 /// effects. It never blocks, reads a clock, uses unseeded randomness or performs I/O, so the server
@@ -35,7 +36,7 @@ package struct Node: ~Copyable {
     var transactions = TransactionCoordinator()
     /// Ends the promises and transactions of failed proposers (rule C4).
     var promiseResolver = PromiseResolver()
-    var orphanChunks = OrphanChunkCollector()
+    private var orphanChunks = OrphanChunkCollector()
     /// Coordinates batches of documents.
     var ingest = IngestQueue()
     /// Estimates the memory that replies will take.
@@ -97,7 +98,7 @@ package struct Node: ~Copyable {
     /// Set while `startupWait` is, so that the check before each request reads one Bool.
     var isHoldingRequests = false
     var startupWait: StartupWait?
-    var nextMaintenance = Instant.start
+    private var nextMaintenance = Instant.start
 
     /// Creates and starts a node.
     ///
@@ -385,5 +386,463 @@ extension Node {
             orphanChunks.deleteOrphanChunks(key, holding: response, &context, replica)
         case .client, .clients, .peer, .write, .systemRecord, .computeLease, .none: break
         }
+    }
+}
+
+/// Timers and periodic work.
+extension Node {
+    /// When the runtime must next deliver `.wake`. Any event can change this time.
+    package var nextWake: Instant {
+        if hasFeedWork || !context.slice.deferred.isEmpty { return context.now.instant }
+        // Compare in pairs, because `min` with more than three arguments allocates.
+        var next = min(context.gossip.nextWake, context.timers.next)
+        next = min(next, min(reads.nextWake(context), nextIngestStep))
+        next = min(next, min(jobs.nextWake(context), atomicCommands.nextWake))
+        next = min(next, min(recovery.nextWake, antiEntropy.nextWake))
+        next = min(next, journalService.nextWake(now: context.now.instant))
+        next = min(next, min(writes.nextWake(context), rebalancer.nextWake))
+        return min(next, min(nextMaintenance, replica.maintenance.nextSliceAt))
+    }
+
+    mutating func wake() {
+        if nextMaintenance != .start, nextMaintenance <= context.now.instant {
+            let now = context.now.instant
+            context.gossip.recordSchedulingDelay(now - nextMaintenance, now: now)
+        }
+        if context.gossip.nextWake <= context.now.instant {
+            stepGossip { $0.wake(now: $1, into: &$2) }
+        }
+        writes.wake(&context)
+        reads.wake(&context, &replica)
+        dispatchEvents()
+        for deadline in context.timers.takeDue(at: context.now.instant) {
+            dispatch(deadline)
+            dispatchEvents()
+        }
+        resumePostponed()
+        atomicCommands.wake(&context, &replica)
+        dispatchEvents()
+        advanceIngest()
+        reads.hedgeIfDue(&context, &replica)
+        clockSync.wake(&context, &replica)
+        dispatchEvents()
+        recovery.wake(&context, &replica)
+        if rebalancer.nextWake <= context.now.instant { stepRebalance() }
+        if jobs.nextWake(context) <= context.now.instant { stepJobs() }
+        if journalService.nextWake(now: context.now.instant) <= context.now.instant {
+            journalService.wake(&context, replica)
+            dispatchEvents()
+        }
+        if antiEntropy.nextWake <= context.now.instant { antiEntropy.wake(&context, replica) }
+        if replica.maintenance.nextSliceAt <= context.now.instant {
+            replica.continueMaintenance(context)
+        }
+        if nextMaintenance <= context.now.instant { tick() }
+        if isBatching, hasFeedWork { stepFeeds() }
+    }
+
+    /// The periodic work.
+    private mutating func tick() {
+        nextMaintenance = context.now.instant + .milliseconds(100)
+        replica.beginMaintenance(context)
+        replica.compress(after: nil, &context)
+        replica.persistProgress(&context)
+        reporter.tick(&context, replica)
+        indexer.tick(&context, &replica)
+        memoryMonitor.tick(&context, replica)
+        tickRebalancing()
+        clockSync.detectSilentPeers(
+            hasRequests: context.isServingClients || atomicCommands.hasForwarded,
+            &context)
+        atomicCommands.abandonSilentProposers(&context, &replica)
+        access.tick(&context)
+        context.tickSpans()
+        context.hotKeys.tick(at: context.now.instant)
+        jobs.tick(context, replica)
+        jobs.stepCompaction(&antiEntropy, handoff, &context, &replica)
+        performJobActions()
+        handoff.tick(&context)
+        dispatchEvents()
+        replica.checkIsolation(context)
+        for (index, peer) in context.peers.all.map(\.id).enumerated() {
+            let (hint, awaits) = (handoff.targets[peer]?.oldest, antiEntropy.awaitsRepair(of: peer))
+            context.updateLag(ofPeer: index, oldestHint: hint, awaitsRepair: awaits)
+        }
+        antiEntropy.reportLaggingOwners(&context)
+        antiEntropy.catchUp(&context, &replica)
+        writes.releaseSpareCapacity()
+        reads.releaseSpareCapacity()
+        atomicCommands.proposer.releaseSpareCapacity()
+        context.replies.order.releaseSpareCapacity()
+        context.replies.sizes.forget()
+        for read in replica.takeOverdueReads(context) { answer(read) }
+        promiseResolver.tick(atomicCommands.proposer, &context, &replica)
+        orphanChunks.tick(&context, &replica)
+        replica.replyCache.expire(now: context.now.instant)
+        transactions.updateBlockedKeys(&replica)
+        journalService.tick(&context, &replica)
+        feeds.tick(&context)
+        distributeChanges()
+        holders.tick(context, &replica)
+        tracker.tick(&context)
+        pubSub.publishKeyEvents(&context, &replica)
+        dispatchEvents()
+        antiEntropy.expireExchanges(&context, replica)
+        tombstoneGC.handleRoundTimeouts(&context, &replica)
+        if tombstoneGC.isPollDue(&context, replica) {
+            tombstoneGC.startPoll(from: watermark, &context, &replica)
+        }
+        if context.configuration.plantedBugs.contains(.ageBasedPurge) {
+            tombstoneGC.purgeByAge(&context, &replica)
+        }
+        antiEntropy.scrub(&context, &replica)
+    }
+
+    private mutating func dispatch(_ deadline: TimerEvent) {
+        switch deadline {
+        case .write(let id): writes.handleTimer(id, &context, &replica)
+        case .read(let id): reads.handleTimer(id, &context, &replica)
+        case .writeRetry(let id): writes.handleResendTimer(id, &context, &replica)
+        case .atomicCommandRetry(let key): atomicCommands.proposer.endBackoff(key)
+        case .transactionRetry(let id): transactions.resumeTransaction(id, &context, &replica)
+        case .pubSub(let number): pubSub.finish(number, &context)
+        case .flush(let number): flushes.handleTimeout(number, &context, &replica)
+        case .pull(let id): recovery.handlePullTimeout(id, &context, &replica)
+        case .fetch(let name): antiEntropy.resumeFetch(name, &context, replica)
+        case .grepStream(let id): greps.onStreamTimer(id, &context, replica)
+        case .deferredSearch(let search): greps.resumeDeferredSearch(search, &context, replica)
+        case .localSearch(let id): greps.onSearchTimer(id, &context)
+        case .keyspaceQuery(let id): keyspaceQueries.onTimeout(id, &context, replica)
+        case .statusQuery(let id): statusQueries.onTimeout(id, &context)
+        case .keyring(let id): keyring.onTimeout(id, &context)
+        case .formation: onFormationTimer()
+        case .recovery:
+            register.tick(&context)
+            if context.topologyVerifiedAt != nil { recovery.resume(&context, replica) }
+        }
+    }
+}
+
+/// Frames from peers.
+extension Node {
+    /// Handles a frame from a peer. A malformed or unknown frame is counted and dropped.
+    mutating func onFrame(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, from peer: NodeID
+    ) {
+        context.metrics.frames += 1
+        if let index = context.peers.position(of: peer) {
+            context.peers.all[index].lastFrameAt = context.now.instant
+        }
+        guard let kind = PeerMessageKind(rawValue: header.kind) else {
+            context.metrics.invalidFrames += 1
+            return
+        }
+        if kind.isClientTraffic { antiEntropy.lastServed = context.now.instant }
+        // A timestamp too far in the future is counted and ignored (rule V3), but the frame is
+        // still processed.
+        _ = context.clock.observe(HybridTimestamp(rawValue: header.clock), at: context.now.wall)
+        if let epoch = context.topology?.epoch, header.epoch > epoch {
+            formation.pullTopology(from: peer, &context)
+        }
+        let deadline =
+            header.deadline == 0 ? nil : context.now.instant + .milliseconds(Int(header.deadline))
+        let envelope = MessageEnvelope(header: header, sender: peer, deadline: deadline)
+        let isValid =
+            header.trace.span != 0 || context.spans.hasCalls
+            ? receiveTraced(kind, body, envelope)
+            : IncomingMessage(kind, body, envelope).deliver(to: &self)
+        if !isValid { context.metrics.invalidFrames += 1 }
+    }
+
+    /// Handles a frame within the span to which it belongs, if any: a new server span for a traced
+    /// request, and the span of the caller for a reply. Returns false if the body is malformed.
+    @inline(never)
+    private mutating func receiveTraced(
+        _ kind: PeerMessageKind, _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope
+    ) -> Bool {
+        context.spans.now = context.now.instant
+        let server = context.beginServerSpan(kind, envelope)
+        guard let span = server ?? context.caller(ofReply: kind, body, envelope) else {
+            return IncomingMessage(kind, body, envelope).deliver(to: &self)
+        }
+        let outer = context.enter(span)
+        let isValid = IncomingMessage(kind, body, envelope).deliver(to: &self)
+        dispatchEvents()
+        context.enter(outer)
+        if let server, !server.isKept { server.end(isValid ? nil : .badRequest) }
+        return isValid
+    }
+}
+
+/// Handling of established and broken peer connections.
+extension Node {
+    mutating func linkUp(_ peer: NodeID, protocolVersion version: UInt16) {
+        guard context.linkUp(peer, protocolVersion: version) else { return }
+        journalService.linkUp(peer, &context)
+        reporter.linkUp(peer, &context, replica)
+        rebalancer.linkUp(peer, &context)
+        clockSync.linkUp(peer, &context)
+        keyring.linkUp(peer, &context)
+        pubSub.linkUp(peer, &context)
+        jobs.linkUp(peer, &context)
+        context.gossip.linkChanged(to: peer, isUp: true, now: context.now.instant)
+        formation.linkUp(peer, &context)
+        guard context.topology != nil else { return }
+        recovery.resume(&context, replica)
+        replica.partitions.compareSoon()
+        antiEntropy.linkUp(peer, &context)
+        handoff.linkUp(peer, &context)
+    }
+
+    /// Restarts anti-entropy and hinted handoff for a peer that was considered dead and is alive
+    /// again on the same connection. It was paused or partitioned, and has missed writes just as
+    /// after a disconnect.
+    private mutating func peerReturned(_ peer: NodeID) {
+        if let index = context.peers.position(of: peer) {
+            context.peers.all[index].health = PeerHealth()
+        }
+        guard context.topology != nil else { return }
+        replica.partitions.compareSoon()
+        antiEntropy.linkDown(peer)
+        antiEntropy.linkUp(peer, &context)
+        handoff.linkUp(peer, &context)
+    }
+
+    /// Marks a peer as disconnected and immediately fails or reroutes everything that is waiting
+    /// for it.
+    mutating func linkDown(_ peer: NodeID) {
+        guard context.linkDown(peer) else { return }
+        stepGossip { $0.reportUnreachable(peer, now: $1, into: &$2) }
+        stopWaiting(for: peer)
+    }
+
+    /// Fails or reroutes everything that is waiting for a peer.
+    mutating func stopWaiting(for peer: NodeID) {
+        formation.linkDown(peer)
+        recovery.linkDown(peer)
+        rebalancer.linkDown(peer)
+        antiEntropy.linkDown(peer)
+        handoff.linkDown(peer)
+        writes.fallBackAll(&context)
+        reads.fallBackAll(&context, &replica)
+        reads.linkDown(peer, &context, &replica)
+        writes.linkDown(peer, &context, &replica)
+        promiseResolver.linkDown(peer)
+        atomicCommands.linkDown(peer, &context, &replica)
+        flushes.linkDown(peer, &context, &replica)
+        greps.linkDown(peer, &context, replica)
+        keyspaceQueries.linkDown(peer, &context, replica)
+        journalService.linkDown(peer, &context)
+        feeds.linkDown(peer)
+        keyring.linkDown(peer, &context)
+        statusQueries.linkDown(peer, &context)
+        pubSub.linkDown(peer, &context)
+        recovery.startPulls(&context, replica)
+        context.spans.linkDown(peer)
+    }
+}
+
+/// Connects the membership protocol to the rest of the node.
+extension Node {
+    /// Runs one step of the membership state machine and applies its effects.
+    mutating func stepGossip(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
+        var effects: [GossipEffect] = []
+        context.gossip.maxBootEpoch = context.maxBootEpoch
+        step(&context.gossip, context.now.instant, &effects)
+        var changed = false
+        for effect in effects {
+            switch effect {
+            case .send(let bytes, let address):
+                context.effects.append(.datagram(bytes, to: address))
+            case .changed(let event):
+                changed = true
+                context.handleMemberEvent(event)
+            case .rejected(let rejection): gossipFilter.log(rejection, &context)
+            case .bootEpochBehind(let known):
+                guard known >= context.bootEpoch else { break }
+                context.raiseBootEpoch(above: known)
+                guard context.topology != nil else { break }
+                register.forgetVotes(&context)
+                recovery.start(&context, &replica)
+            case .stream(let bytes, let peer):
+                _ = context.send(.membership, context.nextID(), bytes, to: peer)
+            case .broadcast(let broadcast): onBroadcast(broadcast)
+            case .resolve(let name): context.effects.append(.resolve(name))
+            case .displaced(let address): context.haltAsDuplicate(of: address)
+            }
+        }
+        if changed { membersChanged() }
+    }
+
+    /// Handles a member's latest broadcast of one kind (rule S5). Unknown kinds are ignored.
+    private mutating func onBroadcast(_ broadcast: GossipBroadcast) {
+        guard broadcast.kind == .topology,
+            let announcement = TopologyAnnouncement(broadcast.payload)
+        else {
+            return
+        }
+        formation.onTopologyAnnouncement(announcement, from: broadcast.origin.id, &context)
+    }
+
+    /// Updates the peers, cluster formation and topology after a member's liveness or metadata has
+    /// changed.
+    private mutating func membersChanged() {
+        let unreachable = context.peers.all.filter { $0.isConnected && !$0.isReachable }.map(\.id)
+        context.updatePeers()
+        for peer in unreachable where context.isReachable(peer) { peerReturned(peer) }
+        seekTopology()
+    }
+}
+
+/// Applies the decisions of `ClusterFormation` to the other components.
+extension Node {
+    /// Starts the node. It adopts the stored topology if there is one, forms a single-node cluster
+    /// if it has no seeds, and otherwise looks for other nodes.
+    mutating func start(with stored: Topology?) {
+        guard !configuration.staysOut else {
+            return context.log(.warning, "staying-out", ["hint": .text(notReadyFailure.message)])
+        }
+        if let topology = stored ?? formation.formAlone(&context) { adopt(topology) }
+        if context.topology == nil {
+            // A node that has left a cluster starts as a new one.
+            (context.votes, context.topologyVerifiedAt) = (nil, nil)
+            context.timers.add(.formation, due: context.now.instant)
+        }
+        formation.updateMetadata(&context, replica)
+        stepGossip { $0.start(now: $1, into: &$2) }
+        context.persist()
+    }
+
+    /// Adopts `new` if it is a newer topology of this node's cluster.
+    mutating func adopt(_ new: Topology) {
+        guard !configuration.staysOut, formation.accepts(new, &context) else { return }
+        let old = context.topology
+        let changed = old.map(new.partitionsChanged) ?? PartitionSet()
+        // The masters of the old topology publish the events that were collected under it.
+        distributeChanges()
+        pubSub.publishKeyEvents(&context, &replica)
+        keyspaceQueries.recordMasters(of: changed, context, replica)
+        writes.fallBack(in: changed, &context)
+        for peer in context.peers.all { peer.outbox.closeFrame() }
+        if old != nil { register.adopt(&context) }
+        formation.adopt(new, &context, &replica)
+        // Peers get the topology before any request that was routed by it (rule M1).
+        let message = TopologyMessage(new).encoded()
+        for peer in context.peers.all where peer.isConnected {
+            _ = context.send(.topology, context.nextID(), message, to: peer.id)
+            // A comparison in every epoch of a plan would keep any from finishing.
+            if old == nil || new.plan == nil { antiEntropy.linkUp(peer.id, &context) }
+        }
+        journalService.adopt(after: old, context, replica)
+        context.applySettings(of: new, after: old, &replica)
+        recovery.adopt(new, after: old, changed: changed, &context, &replica)
+        rebalancer.adopt(new, after: old, &context)
+        reroute(changed)
+        access.adopt(new, after: old, &context)
+        formation.updateMetadata(&context, replica)
+        reporter.broadcastIfChanged(&context, replica)
+        context.events.append(.transfersAdvanced)
+    }
+
+    /// Continues the work in flight on partitions whose owners have changed.
+    private mutating func reroute(_ changed: PartitionSet) {
+        tombstoneGC.reroute(changed, &context)
+        antiEntropy.reroute(changed, &context)
+        handoff.reroute(changed, &context)
+        writes.reroute(changed, &context, &replica)
+        reads.reroute(changed, &context, &replica)
+        atomicCommands.reroute(changed, &context, &replica)
+        greps.reroute(&context, replica)
+        keyspaceQueries.reroute(&context, replica)
+        flushes.reroute(&context, &replica)
+        tracker.reroute(changed)
+    }
+
+    /// Forms a cluster if possible, and requests the topology from members that have a newer one.
+    mutating func seekTopology() {
+        if let formed = formation.formIfReady(&context, replica) { adopt(formed) }
+        formation.pullNewerTopology(&context)
+    }
+
+    /// Retries cluster formation every retry interval until the node has a topology.
+    private mutating func onFormationTimer() {
+        guard context.topology == nil else { return }
+        seekTopology()
+        if let state = formation.replacementState(&context) { return restart(as: state) }
+        formation.logStatusIfDue(&context)
+        context.timers.add(.formation, due: context.now.instant + context.timeouts.retry)
+    }
+
+    /// Restarts the node with an empty store, under the ID of the member that it replaces.
+    private mutating func restart(as state: PersistedNodeState) {
+        // Announce that the old ID leaves, and close the connections made under it.
+        stepGossip { $0.leave(now: $1, into: &$2) }
+        context.effects.append(.peers([]))
+        var configuration = configuration
+        configuration.keyring = keyring.ring
+        let previous = (context.effects, context.metrics, gossipFilter, context.slice.clock)
+        let (retired, previousAccess, previousTracker) = (replica.retire(), access, tracker)
+        self = Node(
+            configuration: configuration, state: state, seed: formation.generator.next(),
+            now: context.now, segmentLog: replica.store.segmentLog)
+        replica.inheritFiles(retired)
+        (access, tracker) = (previousAccess, previousTracker)
+        context.effects = previous.0 + context.effects
+        (context.metrics, gossipFilter, context.slice.clock) = (previous.1, previous.2, previous.3)
+    }
+}
+
+/// Connects the rebalancer to the topology register and the transfers.
+extension Node {
+    /// Requests a change of the topology. The reply is the topology that starts it, or a failure.
+    package mutating func submit(_ change: TopologyChange, _ request: RequestID) {
+        guard context.topology != nil else {
+            return context.reply(.failure(notReadyFailure), to: request)
+        }
+        rebalancer.submit(.topology(change, request), &context)
+        stepRebalance()
+        dispatchEvents()
+    }
+
+    func topologyReport(after change: TopologyChange?) -> Response {
+        rebalancer.report(after: change, context, replica) ?? .failure(notReadyFailure)
+    }
+
+    func stopCheck(of names: [String]) -> Response {
+        rebalancer.stopCheck(of: names, context, replica) ?? .failure(notReadyFailure)
+    }
+
+    /// The reasons why the current rebalance cannot proceed; empty if none is known.
+    package var rebalanceObstacles: [String] {
+        guard case .topologyReport(let report) = topologyReport(after: nil) else { return [] }
+        return report.obstacles
+    }
+
+    /// Periodic work for moves and for changes of the topology.
+    private mutating func tickRebalancing() {
+        rebalancer.measureLoad(lastServed: antiEntropy.lastServed, &context)
+        context.isRebalancingUnderLoad =
+            topology?.plan != nil && recovery.moves.pacer.isUnderLoad(context)
+        register.tick(&context)
+        rebalancer.tick(&context)
+        recovery.tickMoves(&context, &replica)
+        dispatchEvents()
+        stepRebalance()
+        dispatchEvents()
+        if context.mayBecomeSoleOwner(replica), !hasRequestsInFlight { context.isSoleOwner = true }
+        let mayShutDown = rebalancer.mayShutDown(hasGreps: !greps.streams.isEmpty, context)
+        if mayShutDown, replica.moves.dropCount == 0 { context.effects.append(.shutDown) }
+    }
+
+    /// Reports this node's progress, and proposes the next topology if there is one.
+    mutating func stepRebalance() {
+        var flags = recovery.reportFlags(replica)
+        if formation.wantsToJoin(context) { flags.insert(.wantsToJoin) }
+        rebalancer.wake(reporting: RebalanceReport(flags, context, replica), &context)
+        defer { access.changes.confirm(by: rebalancer.reports, &context) }
+        guard register.isIdle(context), let next = rebalancer.nextTopology(&context) else { return }
+        guard next.epoch != context.epoch + 1 else { return register.propose(next, &context) }
+        context.log(.warning, "council-bypassed", ["epoch": .count(Int(clamping: next.epoch))])
+        adopt(next)
     }
 }

@@ -38,7 +38,7 @@ package struct RPCSession {
     /// when capacity is available.
     package private(set) var isThrottled = false
     /// Whether the next request has waited for this slice. It starts even if decoding takes it all.
-    private(set) var hasTurn = false
+    private var hasTurn = false
     /// Tracks the cold values that must be loaded from disk before the next frames are handled.
     package var coldValueWait = ColdValueWait()
     /// Number of upcoming frames that have already been checked for cold values.
@@ -62,7 +62,7 @@ package struct RPCSession {
     private var decompressor: BodyDecompressor?
 
     /// The limit on a frame until the handshake has authenticated the other end.
-    static let maxHelloSize = 8 << 10
+    private static let maxHelloSize = 8 << 10
     /// Reading from a client pauses when it has this many pending requests.
     static let maxPendingRequests = 4096
     /// Reading from a client pauses when its pending requests hold this many bytes of values.
@@ -442,5 +442,86 @@ package struct RPCSession {
             epoch: node.context.topology?.epoch ?? 0,
             clock: node.context.clockForClients.rawValue)
         output.appendFrame(header, body: response.encoded())
+    }
+}
+
+/// The frames that may stay in the input while other connections are served.
+extension RPCSession {
+    /// Returns true for an uncompressed read frame, which can be deferred until its cold values are
+    /// loaded.
+    private func canWaitForColdValues(for header: FrameHeader) -> Bool {
+        let kind = FrameKind(rawValue: header.kind)
+        return !header.flags.contains(.compressed) && state != .handshake
+            && (kind == .read || kind == .readBatch && state == .client)
+    }
+
+    /// Returns whether a request that holds `size` bytes waits for the next `TimeSlice`.
+    private func mustYield(before request: Request?, size: Int, _ node: borrowing Node) -> Bool {
+        guard !hasTurn, node.context.slice.isOver else { return false }
+        guard case .atomic(let key, let command)? = request else {
+            return size > TimeSlice.quickSize
+        }
+        return node.replica.mayBeSlow(command, on: key)
+    }
+}
+
+/// The spans of a Swift client's requests.
+extension RPCSession {
+    /// Returns whether a client's frame has a sampled context, or is selected by the node.
+    @inline(__always)
+    private func isSampled(_ header: FrameHeader, node: inout Node) -> Bool {
+        header.trace.span != 0 || node.context.isSampleDue()
+    }
+
+    /// Starts the span of a request. Returns nil if the request is not traced after all.
+    @inline(never)
+    private func beginSpan(of request: Request, _ header: FrameHeader, node: inout Node)
+        -> OpenSpan?
+    {
+        let (remote, number) = (header.trace.ifValid, header.requestID)
+        guard number < .max, let name = request.spanName(hasParent: remote != nil) else {
+            return nil
+        }
+        let span = node.context.beginRequestSpan(
+            name, remote: remote, session: id, numbers: number..<number + 1)
+        span?.setOperation(name, protocol: "grepvine")
+        return span
+    }
+}
+
+extension Request {
+    /// The name of the request's span, which is that of the Redis command if there is one. Nil for
+    /// a request that is not traced.
+    fileprivate func spanName(hasParent: Bool) -> String? {
+        switch self {
+        case .get, .trackedGet: "GET"
+        case .set: "SET"
+        case .delete: "DEL"
+        case .expire: "EXPIRE"
+        case .flush: "FLUSHALL"
+        case .grep: "GREP"
+        case .grepNext: hasParent ? "GREP NEXT" : nil
+        case .changes: "CHANGES"
+        case .statistics: "STATS"
+        case .ingest: "INGEST"
+        // The client chooses the name, so only known ones are recorded.
+        case .atomic(_, let command):
+            command.arguments.first.flatMap { RESPCommandSpec.named($0) }?.name.uppercased()
+                ?? "ATOMIC"
+        default: nil
+        }
+    }
+}
+
+extension Response {
+    /// The `error.type` of the span that ends with this response; nil if it has not failed.
+    var errorType: String? {
+        switch self {
+        case .failure(let failure): failure.code.rawValue
+        case .ingested(let result): result.failure?.code.rawValue
+        case .atomic(.error(let text, _), _):
+            ErrorReply.code(ofPrefix: String(text.prefix(16).prefix { $0 != " " }))
+        default: nil
+        }
     }
 }

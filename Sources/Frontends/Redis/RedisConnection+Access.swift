@@ -39,7 +39,7 @@ extension RedisConnection {
 
     /// Returns whether the caller may continue its subscriptions, its MONITOR, its client-side
     /// caching and its blocking command.
-    func keepsStandingRights(node: inout Node) -> Bool {
+    private func keepsStandingRights(node: inout Node) -> Bool {
         var commands: [[[UInt8]]] = []
         let kinds: [(Subscriptions.Kind, String)] = [
             (.channel, "subscribe"), (.pattern, "psubscribe"), (.shard, "ssubscribe"),

@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineEngine
+import GrepvineQueries
 package import GrepvineReplication
 package import GrepvineServices
 package import GrepvineStorage
@@ -50,28 +51,29 @@ package final class RedisConnection {
     /// The number of a request that must complete before any later command starts.
     @exclusivity(unchecked) var barrierRequest: UInt64?
     /// Whether `ClientReplies.holdChunkedReads` has been called for this connection.
-    @exclusivity(unchecked) var holdsChunkedReads = false
+    @exclusivity(unchecked) private var holdsChunkedReads = false
     /// The request number of the latest PUBLISH or SPUBLISH.
-    var lastPublish: UInt64?
+    private var lastPublish: UInt64?
     /// Scripts and transactions in flight, by request number.
     @exclusivity(unchecked) var transactions: [UInt64: Transaction] = [:]
     /// The script that is in flight as an atomic command, if any.
-    @exclusivity(unchecked) var singleKeyScript: (number: UInt64, key: Key, command: AtomicCommand)?
+    @exclusivity(unchecked) private var singleKeyScript:
+        (number: UInt64, key: Key, command: AtomicCommand)?
     /// The keys that each running scan has collected, by request number.
     @exclusivity(unchecked) var keyCollectors: [UInt64: KeyCollector] = [:]
     @exclusivity(unchecked) var databaseFlush: DatabaseFlush?
     @exclusivity(unchecked) var prefixedCommand = PrefixedCommand()
     /// The partial result of the oldest command, if only some of its keys have completed.
-    @exclusivity(unchecked) var multiKeyResult = MultiKeyResult()
+    @exclusivity(unchecked) private var multiKeyResult = MultiKeyResult()
     /// True if the node had no capacity or no time for the next request. The caller must call
     /// `receive` again when it has both.
     @exclusivity(unchecked) package internal(set) var isThrottled = false
     /// Tracks the cold values that must be loaded from disk before the next commands run.
     @exclusivity(unchecked) package var coldValueWait = ColdValueWait()
     /// Total size of the buffered GREP replies in bytes.
-    @exclusivity(unchecked) var grepBytes = 0
+    @exclusivity(unchecked) private var grepBytes = 0
     /// When input was last processed. TTLs in replies are relative to this time.
-    @exclusivity(unchecked) var lastInputTime: MonotonicAndWallTime
+    @exclusivity(unchecked) private var lastInputTime: MonotonicAndWallTime
     /// The node's limit on the size of one reply, in bytes.
     @exclusivity(unchecked) var maxReplySize = Int.max
     /// The start time of the commands that are being executed.
@@ -85,7 +87,7 @@ package final class RedisConnection {
 
     @exclusivity(unchecked) var batch = CommandBatch()
     /// Hashes of the next keys of the read command that is being submitted.
-    @exclusivity(unchecked) var readKeys: [RecordStore.Prefetch] = []
+    @exclusivity(unchecked) private var readKeys: [RecordStore.Prefetch] = []
     @exclusivity(unchecked) var ownWrites = OwnWrites()
     /// Whether the client has cached a key of another database under its prefixed name.
     var usesStoredNames = false
@@ -94,7 +96,7 @@ package final class RedisConnection {
     /// The spans of the commands that have no reply yet, oldest first.
     @exclusivity(unchecked) var tracedCommands: [OpenSpan] = []
     /// Buffer for encoding a reply that must be queued behind earlier ones.
-    var scratch = IOBuffer()
+    private var scratch = IOBuffer()
 
     package init(
         id: UInt64, address: String, limits: NodeLimits, commandStats: CommandMonitoring,
@@ -437,5 +439,1054 @@ package final class RedisConnection {
         (transactions, keyCollectors, databaseFlush) = ([:], [:], nil)
         queue.removeAll()
         node.handle(.sessionClosed(id), at: node.now)
+    }
+}
+
+/// The fast path for GET, SETEX and SET with an optional TTL, which make up most cache traffic. It
+/// bypasses the command table and does not allocate. Other options and invalid arguments fall back
+/// to the general path.
+extension RedisConnection {
+    /// Option names in the encoding of `ParsedCommand.packed(_:)`.
+    private static let ex: UInt64 = 0x65_78
+    private static let px: UInt64 = 0x70_78
+
+    private static let getNumber = RESPCommandSpec.number(of: "get")
+    private static let setNumber = RESPCommandSpec.number(of: "set")
+    private static let setexNumber = RESPCommandSpec.number(of: "setex")
+
+    private struct FastSet {
+        /// The command's index in `RESPCommandSpec.table`.
+        let number: Int
+        let value: UnsafeRawBufferPointer
+        var expiry: WallTime?
+    }
+
+    /// Executes a command on the fast path. Returns false, without side effects, if it needs the
+    /// general path.
+    @inline(__always)
+    func executeFastPath(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool
+    {
+        if parsed.kind == .get, parsed.command.count == 2 {
+            if queue.isEmpty, get(parsed, node: &node, output: &output) { return true }
+            return begin(get: parsed, node: &node)
+        }
+        guard let write = parseFastSet(parsed) else { return submitWrite(parsed, node: &node) }
+        if queue.isEmpty, set(write, parsed, node: &node, output: &output) { return true }
+        return begin(write, parsed, node: &node)
+    }
+
+    @inline(__always)
+    private func parseFastSet(_ parsed: ParsedCommand) -> FastSet? {
+        let command = parsed.command
+        switch (parsed.kind, command.count) {
+        case (.set, 3): return FastSet(number: Self.setNumber, value: batch[command, 2])
+        case (.set, 5):
+            let option = ParsedCommand.packed(batch[command, 3])
+            guard option == Self.ex || option == Self.px,
+                let end = expiry(batch[command, 4], option == Self.ex ? .seconds : .milliseconds)
+            else { return nil }
+            return FastSet(number: Self.setNumber, value: batch[command, 2], expiry: end)
+        case (.setex, 4):
+            guard let end = expiry(batch[command, 2], .seconds) else { return nil }
+            return FastSet(number: Self.setexNumber, value: batch[command, 3], expiry: end)
+        default: return nil
+        }
+    }
+
+    /// Converts a TTL argument to an expiry time. Returns nil unless the TTL is a positive integer.
+    private func expiry(_ ttl: UnsafeRawBufferPointer, _ format: ExpiryFormat) -> WallTime? {
+        format.time(ttl, now: lastInputTime.wall).flatMap { $0 > lastInputTime.wall ? $0 : nil }
+    }
+
+    /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
+    private func get(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool {
+        let key = batch[parsed.command, 1]
+        guard !node.context.redirects(parsed.partition, node.replica) else { return false }
+        switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
+        case .needsCoordinator: return false
+        case .absent: output.appendNull(state.version)
+        case .value(let record) where record.contentType.isCollection:
+            reply(&output) { $0.appendError(ErrorReply.wrongType) }
+        case .value(let record):
+            guard node.context.mayReply(with: record.valueLength, to: id) else { return false }
+            output.appendBulk(record.value)
+        }
+        let number = Self.getNumber
+        recordCall(number)
+        recordImmediateReply(number)
+        return true
+    }
+
+    /// Starts a GET that needs other replicas. Returns false if it must take the general path.
+    private func begin(get parsed: ParsedCommand, node: inout Node) -> Bool {
+        guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
+            let size = beginRead(batch[parsed.command, 1], parsed.hash, node: &node)
+        else { return false }
+        enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
+        return true
+    }
+
+    /// Applies a SET and replies if this node is the key's only owner. Returns false otherwise.
+    @inline(__always)
+    private func set(
+        _ write: FastSet, _ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer
+    ) -> Bool {
+        switch node.writeLocally(
+            batch[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
+            expiry: write.expiry, level: state.writeLevel)
+        {
+        case .needsCoordinator: return false
+        case .overloaded: reply(&output) { $0.appendError(ErrorReply.outOfMemory(node)) }
+        case .written: output.appendOK()
+        }
+        recordCall(write.number)
+        recordImmediateReply(write.number)
+        return true
+    }
+
+    /// Starts a SET that needs other replicas. Returns false if it must take the general path.
+    private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: inout Node) -> Bool {
+        guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
+            node.begin(
+                setting: batch[parsed.command, 1], parsed.hash, to: write.value,
+                expiry: write.expiry, level: state.writeLevel,
+                RequestID(session: id, number: queue.nextNumber))
+        else { return false }
+        enqueue(parsed.command, write.number, .ok, size: write.value.count, node: &node)
+        return true
+    }
+
+    func enqueue(
+        _ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int, node: inout Node
+    ) {
+        recordCall(number)
+        let timed = CommandLatencyTimer(number, batch.arguments(of: command), at: readTime)
+        queue.append(format, state.version, size: size, of: timed)
+    }
+}
+
+/// Starts the reads of all read-only commands on the node's fast path, which replies through
+/// `FastPathReplies` (docs/design/replication.md).
+extension RedisConnection {
+    /// Starts read `index` of a command. Returns false, without side effects, if the read must be
+    /// submitted as a `Request`.
+    ///
+    /// - Parameter hashed: The reads whose keys are in `readKeys`. It is advanced as needed.
+    private func beginRead(
+        _ index: Int, of command: borrowing PendingCommand, _ arguments: RESPArguments,
+        hashed: inout Range<Int>, node: inout Node
+    ) -> Bool {
+        if !hashed.contains(index) {
+            hashed = index..<min(command.requestCount, index + CommandBatch.capacity)
+            hashKeys(hashed, of: arguments, node)
+        }
+        let hash = readKeys[index - hashed.lowerBound].hash
+        guard let size = beginRead(arguments[index + 1], hash, node: &node) else { return false }
+        queue.append(
+            command.format, state.version, isLast: index + 1 == command.requestCount, size: size)
+        return true
+    }
+
+    /// Starts the read for the next entry of the reply queue, and returns the expected size of its
+    /// value. Returns nil, without side effects, if the fast path does not take the read.
+    @inline(__always)
+    private func beginRead(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, node: inout Node) -> Int?
+    {
+        let size = node.expectedBytes(key, hash)
+        guard size < node.context.budget.minLargeSize,
+            node.begin(
+                getting: key, hash, level: state.readLevel,
+                RequestID(session: id, number: queue.nextNumber))
+        else { return nil }
+        return size
+    }
+
+    private func hashKeys(_ reads: Range<Int>, of arguments: RESPArguments, _ node: borrowing Node)
+    {
+        readKeys.removeAll(keepingCapacity: true)
+        for index in reads {
+            let key = arguments[index + 1]
+            let hash = node.replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            readKeys.append(RecordStore.Prefetch(hash, for: .value))
+        }
+        if reads.count > 1, node.accessesStoreImmediately(readingAt: state.readLevel) {
+            readKeys.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
+        }
+    }
+}
+
+/// The short route of writes to one key, such as INCR, HSET, SET NX and DEL. It submits the request
+/// that the command's handler would, without the command table and without a `PendingCommand`.
+/// Reads of single elements take this route too if they run on the key's proposer.
+extension RedisConnection {
+    /// A write command whose name has at most eight letters.
+    private struct WriteCommand {
+        enum Kind {
+            case atomic
+            /// An atomic command if it has a condition.
+            case set
+            case delete
+            /// An atomic command if the collection may be chunked.
+            case elementRead
+        }
+
+        let kind: Kind
+        /// The command's index in `RESPCommandSpec.table`.
+        let number: Int
+        let arity: Int
+        let name: [UInt8]
+
+        init?(_ definition: CommandDefinition) {
+            name = definition.nameBytes
+            (number, arity) = (RESPCommandSpec.number(of: definition.name), definition.arity)
+            let readsElements =
+                definition.readsElements && ReadExtent(of: AtomicCommand(definition.name)) == nil
+            guard definition.isWrite || readsElements, name.count <= 8,
+                name.allSatisfy({ $0 >= 97 && $0 <= 122 }),
+                !RESPCommandSpec.table[number].mayNeedAudit
+            else { return nil }
+            switch definition.route {
+            case .set: kind = .set
+            case .delete: kind = .delete
+            case nil: kind = readsElements ? .elementRead : .atomic
+            default: return nil
+            }
+        }
+    }
+
+    /// The write commands by their packed names.
+    private static let writeCommands = Dictionary(
+        uniqueKeysWithValues: AtomicCommand.commands.compactMap(WriteCommand.init).map {
+            ($0.name.withUnsafeBytes(ParsedCommand.packed), $0)
+        })
+
+    /// Submits a write of one key. Returns false, without side effects, if the command needs the
+    /// general path.
+    func submitWrite(_ parsed: ParsedCommand, node: inout Node) -> Bool {
+        let count = parsed.command.count
+        guard caller.isUnrestricted, let write = Self.writeCommands[parsed.name],
+            write.arity >= 0 ? count == write.arity : count >= -write.arity, queue.hasCapacity,
+            node.canAcceptRequests, !node.context.redirects(parsed.partition, node.replica)
+        else { return false }
+        let arguments = batch.arguments(of: parsed.command)
+        let id = RequestID(session: self.id, number: queue.nextNumber)
+        switch write.kind {
+        case .atomic: break
+        case .elementRead:
+            guard count - 2 <= DataCommands.maxRepeats,
+                node.mayBeChunked(arguments[1], readBy: self.id)
+            else { return false }
+        case .set: guard SetOptions.needsAtomicCommand(arguments) else { return false }
+        case .delete:
+            guard count == 2 else { return false }
+            let size = node.expectedBytes(arguments[1], parsed.hash)
+            enqueue(parsed.command, write.number, .existingCount, size: size, node: &node)
+            node.submit(.delete(Key(Array(arguments[1])), state.writeLevel), id, isFollowed: false)
+            return true
+        }
+        let command = AtomicCommand(named: write.name, arguments)
+        // A command that is queued behind others on its key is batched with them, so the stored
+        // value is counted only once.
+        let stored =
+            node.isKeyIdle(arguments[1], for: self.id)
+            ? node.expectedBytes(arguments[1], parsed.hash) : 0
+        let key = Key(Array(arguments[1]))
+        if node.replica.workSize(of: command, on: key) > TimeSlice.quickSize { return false }
+        if node.context.slice.isOver, node.replica.mayBeSlow(command, on: key) { return false }
+        let format =
+            write.kind == .elementRead ? .readCommand(command, of: key) : command.writeFormat
+        enqueue(parsed.command, write.number, format, size: max(command.size, stored), node: &node)
+        // `isBatching` is not updated for SET.
+        let isFollowed = node.isBatching && parsed.kind != .set
+        node.submit(.atomic(key, command), id, isFollowed: isFollowed)
+        return true
+    }
+}
+
+extension AtomicCommand {
+    /// Creates the command with a lowercase name and the arguments that follow the key.
+    init(named name: [UInt8], _ arguments: RESPArguments) {
+        var words: [[UInt8]] = []
+        words.reserveCapacity(max(1, arguments.count - 1))
+        words.append(name)
+        for index in 2..<max(2, arguments.count) { words.append(Array(arguments[index])) }
+        self.init(words)
+    }
+
+    /// The format of the reply to a write command.
+    var writeFormat: ReplyFormat { nullEncoding == .array ? .nullableArray : .commandReply }
+}
+
+/// Sends the requests of a command to the node, and follow-up requests when a response is partial.
+extension RedisConnection {
+    /// Reserves a command's reply and sends as many of its requests as back-pressure allows. Even
+    /// immediate responses are delivered later, as effects.
+    func submit(
+        _ pendingCommand: PendingCommand, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        var pendingCommand = pendingCommand
+        pendingCommand.firstRequestNumber = queue.nextNumber
+        if !begin(&pendingCommand, arguments, node: &node, output: output) {
+            self.pendingCommand = pendingCommand
+        }
+    }
+
+    /// Sends the remaining requests of the pending command, if there is one. Returns false if the
+    /// connection cannot process further input yet.
+    private func resumePendingCommand(
+        _ input: inout IOBuffer, node: inout Node, output: inout IOBuffer
+    )
+        -> Bool
+    {
+        guard var pendingCommand else { return true }
+        self.pendingCommand = nil
+        queue.isSuppressed = !replySuppression.isNone
+        defer { queue.isSuppressed = false }
+        let start = UnsafeRawPointer(input.readable.baseAddress!)
+        let outer = node.context.enter(submittingSpan)
+        let isFullySent = pendingCommand.argumentRanges.withUnsafeBufferPointer { ranges in
+            begin(&pendingCommand, RESPArguments(of: start, ranges), node: &node, output: output)
+        }
+        node.context.enter(outer)
+        guard isFullySent else {
+            self.pendingCommand = pendingCommand
+            return false
+        }
+        if let timer = pendingCommand.timer { attach(timer) }
+        finishSubmission()
+        input.consume(pendingCommand.length)
+        if case .nextCommand = replySuppression { replySuppression = .none }
+        queue.isSuppressed = false
+        if !deferredPushes.isEmpty { releasePushes(&output) }
+        flush(&output, node: &node)
+        return !isClosing
+    }
+
+    /// Sends the command's requests to the node. Returns true once all are sent, or false if
+    /// back-pressure applies first. The size of a reply is not limited, but a client that does not
+    /// read its output cannot start more requests (rule W6).
+    private func begin(
+        _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) -> Bool {
+        if !holdsChunkedReads, case .readCommand = pendingCommand.format {
+            holdsChunkedReads = true
+            node.context.replies.holdChunkedReads(of: self.id)
+        }
+        var hashed = 0..<0
+        let mustYield =
+            node.context.slice.isOver && !isQuick(pendingCommand, arguments, node)
+            || node.pubSub.isBacklogged && mayPublish(pendingCommand)
+        while pendingCommand.sentCount < pendingCommand.requestCount {
+            if pendingCommand.hasFailed {
+                queue.abandonCommand(pendingCommand.format, state.version)
+                return true
+            }
+            guard queue.hasCapacity, !output.isBacklogged else {
+                return false
+            }
+            guard !mustWaitForEarlierCommands(pendingCommand) else { return false }
+            guard node.canAcceptRequests, !mustYield else {
+                isThrottled = true
+                return false
+            }
+            let id = RequestID(session: self.id, number: queue.nextNumber)
+            if pendingCommand.isBarrier { barrierRequest = id.number }
+            let index = pendingCommand.sentCount
+            pendingCommand.sentCount += 1
+            if node.replica.store.hasLargeRecords,
+                case .readCommand(_, let key) = pendingCommand.format
+            {
+                let length = node.replica.valueLength(of: key, Partition(of: key))
+                node.context.slice.charge(bytes: length)
+            }
+            if pendingCommand.isRead, !state.cachesReply,
+                beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: &node)
+            {
+                continue
+            }
+            switch pendingCommand.requestKind {
+            case .scan(let keyScan): begin(keyScan, id, node: &node)
+            case .grep(let query, let timeout):
+                queue.append(pendingCommand.format, state.version)
+                node.handle(.request(.grep(query), id, deadline: timeout), at: node.now)
+            case .publish(let prefix):
+                lastPublish = id.number
+                queue.append(pendingCommand.format, state.version)
+                node.pubSub.publish(
+                    Array(arguments[2]), to: prefix + Array(arguments[1]), id, &node.context)
+            case .transaction(let transaction):
+                let transaction = onBehalfOfClient(transaction)
+                transactions[id.number] = transaction
+                queue.append(pendingCommand.format, state.version)
+                node.run(transaction, id)
+            case .flushDatabase:
+                queue.append(pendingCommand.format, state.version)
+                beginFlush(id, node: &node)
+            case .watch:
+                queue.append(
+                    pendingCommand.format, state.version,
+                    isLast: pendingCommand.sentCount == pendingCommand.requestCount,
+                    size: node.expectedBytes(arguments[index + 1]))
+                node.watch(Key(Array(arguments[index + 1])), id)
+            default:
+                var (request, size) = request(pendingCommand.requestKind, index, arguments, node)
+                if case .atomic(let key, let command) = request {
+                    size = max(size, node.expectedReplySize(of: command, on: key))
+                    let work = node.replica.workSize(of: command, on: key)
+                    if work > 0 {
+                        node.context.replies.sessionsWithoutDeadlines.insert(self.id)
+                        if node.isKeyIdle(arguments[1], for: self.id) { size = max(size, work) }
+                    }
+                    if command.isScript { singleKeyScript = (id.number, key, command) }
+                }
+                queue.append(
+                    pendingCommand.format, state.version,
+                    isLast: pendingCommand.sentCount == pendingCommand.requestCount, size: size)
+                if state.tracking != nil { request = tracked(request, id, node: &node) }
+                node.handle(.request(request, id, deadline: nil), at: node.now)
+            }
+        }
+        return true
+    }
+
+    private func mayPublish(_ command: PendingCommand) -> Bool {
+        switch command.requestKind {
+        case .publish: return true
+        case .transaction(let transaction):
+            if case .command = transaction.body { return false }
+            return true
+        default: return false
+        }
+    }
+
+    /// Returns whether a command accesses one small value, so that it needs no `TimeSlice`.
+    private func isQuick(
+        _ command: PendingCommand, _ arguments: RESPArguments, _ node: borrowing Node
+    ) -> Bool {
+        switch command.requestKind {
+        case .atomic(let atomic, let key):
+            return !node.replica.mayBeSlow(atomic, on: Key(Array(arguments[key])))
+        case .set(let options): return arguments[options.valueIndex].count <= TimeSlice.quickSize
+        case .get where command.requestCount == 1:
+            return node.expectedBytes(arguments[1]) <= TimeSlice.quickSize
+        default: return false
+        }
+    }
+
+    /// Returns the transaction with the client's rights and its tracking of keys.
+    func onBehalfOfClient(_ transaction: Transaction) -> Transaction {
+        var transaction = transaction
+        transaction.permissions = TransactionPermissions(
+            user: caller.name, rights: caller.permissions)
+        if state.tracking != nil {
+            transaction.tracking = state.cachesReply ? .readsAndWrites : .writes
+        }
+        return transaction
+    }
+
+    private func mustWaitForEarlierCommands(_ command: PendingCommand) -> Bool {
+        guard command.waitsForEarlierCommands, command.sentCount == 0, !queue.isEmpty else {
+            return false
+        }
+        // Consecutive messages are pipelined. The previous one has already waited for the commands
+        // before it, and each peer receives messages in the order in which they were sent.
+        guard case .publish = command.requestKind else { return true }
+        return lastPublish != queue.nextNumber &- 1
+    }
+
+    /// Builds request `index` of a command. Also returns the number of bytes that it is expected to
+    /// hold while in flight.
+    private func request(
+        _ requestKind: PendingCommand.RequestKind, _ index: Int, _ arguments: RESPArguments,
+        _ node: borrowing Node
+    ) -> (Request, Int) {
+        switch requestKind {
+        case .atomic(let atomicCommand, let position):
+            return atomicRequest(atomicCommand, on: arguments[position], node)
+        case .set(let options):
+            let value = arguments[options.valueIndex]
+            return (
+                .set(
+                    Key(Array(arguments[1])), value: Array(value), .bytes, options.expiration,
+                    state.writeLevel), value.count
+            )
+        case .setPair:
+            let value = arguments[index * 2 + 2]
+            return (
+                .set(
+                    Key(Array(arguments[index * 2 + 1])), value: Array(value), .bytes, .never,
+                    state.writeLevel), value.count
+            )
+        case .flush, .flushDatabase, .watch, .transaction, .scan, .grep, .publish:
+            return (.flush, 0)
+        case .get, .delete: break
+        }
+        let key = Key(Array(arguments[index + 1]))
+        let size = node.expectedBytes(arguments[index + 1])
+        switch requestKind {
+        case .delete: return (.delete(key, state.writeLevel), size)
+        default: return (.get(key, state.readLevel), size)
+        }
+    }
+
+    private func atomicRequest(
+        _ atomicCommand: AtomicCommand, on key: UnsafeRawBufferPointer, _ node: borrowing Node
+    ) -> (Request, Int) {
+        // Estimate the bytes held in flight, for back-pressure. A command queued behind others on
+        // the same key is batched with them, so the stored value's size is not counted again.
+        let startsImmediately = node.isKeyIdle(key, for: id)
+        return (
+            .atomic(Key(Array(key)), atomicCommand),
+            startsImmediately
+                ? max(atomicCommand.size, node.expectedBytes(key)) : atomicCommand.size
+        )
+    }
+
+    /// Starts a key scan or count. SCAN fetches one page; the other commands collect pages as
+    /// needed.
+    private func begin(_ keyScan: KeyScan, _ request: RequestID, node: inout Node) {
+        queue.append(keyScan.format, state.version)
+        if let collector = KeyCollector(keyScan) {
+            let limit = collector.isScopedPage ? KeyScan.keysPerPage : keyScan.limit
+            return requestPage(for: collector, from: keyScan.cursor, limit: limit, request, &node)
+        }
+        if case .keyCount = keyScan.format {
+            return node.keyspaceQueries.count(request, &node.context, node.replica)
+        }
+        node.keyspaceQueries.scan(
+            from: keyScan.cursor, limit: keyScan.limit, kind: keyScan.filter.kind,
+            prefixes: keyScan.filter.prefixes, coversMoved: true, request, &node.context,
+            node.replica)
+    }
+
+    private func requestPage(
+        for collector: KeyCollector, from cursor: UInt64, limit: Int = KeyScan.keysPerPage,
+        _ request: RequestID, _ node: inout Node
+    ) {
+        keyCollectors[request.number] = collector
+        if case .listing(let selection) = collector.goal {
+            return node.listAtQuorum(selection, prefixes: collector.prefixes, from: cursor, request)
+        }
+        node.keyspaceQueries.scan(
+            from: cursor, limit: limit, kind: collector.filter.kind,
+            prefixes: collector.prefixes, coversMoved: collector.isScopedPage,
+            isSinglePartition: collector.isScopedPage, request,
+            &node.context, node.replica)
+    }
+
+    /// Adds a page of keys to the scan of request `number`. Returns true if the request needs
+    /// another page or resumes its transaction; otherwise `page` holds the final result.
+    private func collect(_ page: inout KeyspaceQueryResult, _ number: UInt64, node: inout Node)
+        -> Bool
+    {
+        guard var collector = keyCollectors.removeValue(forKey: number) else { return false }
+        collector.add(page)
+        let request = RequestID(session: id, number: number)
+        let holder = MemoryHolder(.listings, request)
+        guard collector.isWaiting || collector.needsNextPage(after: page) else {
+            node.context.budget.release(holder)
+            if case .listing(let selection) = collector.goal, var transaction = transactions[number]
+            {
+                guard !collector.isFull else {
+                    node.context.effects.append(
+                        .reply(.failure(KeyCollector.replyTooLarge), request))
+                    return true
+                }
+                transaction.listings[selection] = collector.keys
+                transactions[number] = transaction
+                node.run(transaction, request)
+                return true
+            }
+            page.keys = collector.keys
+            if case .randomKey = collector.goal, !page.keys.isEmpty {
+                let position =
+                    node.keyspaceQueries.randomNumber(&node.context) % UInt64(page.keys.count)
+                page.keys = [page.keys[Int(position)]]
+            }
+            page.count =
+                collector.isFull ? KeyspaceQueryResult.rejected.count : UInt64(collector.count)
+            return false
+        }
+        // The end of a wait arrives as an empty page.
+        collector.isWaiting = !node.context.reserve(
+            collector.footprint, for: holder,
+            then: .effect(.keys(KeyspaceQueryResult(cursor: page.cursor), request)))
+        keyCollectors[number] = collector
+        if !collector.isWaiting { requestPage(for: collector, from: page.cursor, request, &node) }
+        return true
+    }
+
+    /// Lists keys on behalf of a transaction, which is rerun when the listing is complete.
+    package func scanKeys(_ selection: KeySelection, for number: UInt64, node: inout Node) {
+        let collector = KeyCollector(KeyFilter(selection), goal: .listing(selection))
+        requestPage(for: collector, from: 0, RequestID(session: id, number: number), &node)
+    }
+
+    /// Resubmits request `number` as a transaction if it is a single-key script that its proposer
+    /// has declined. Returns false if the response is final.
+    private func continueScript(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
+        guard singleKeyScript?.number == number, let (_, key, command) = singleKeyScript.take(),
+            case .atomic(.error(ScriptError.needsTransaction, _), _) = response
+        else { return false }
+        let arguments = Array(command.arguments[2...])
+        let script = Transaction(
+            .script(command.arguments[1], keys: [key.bytes], arguments: arguments))
+        transactions[number] = script
+        node.run(script, RequestID(session: id, number: number))
+        return true
+    }
+
+    /// Retries a read as an atomic command if it needs chunks that `entry` does not contain, as
+    /// happens just after a collection was split into chunks. Returns true if it retried.
+    private func retryIfChunked(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
+        var retry: Request?
+        if let (atomicCommand, key) = queue.pendingRead(number) {
+            var value: StoredValue? = StoredValue(entry)
+            _ = encoder.result(of: atomicCommand, on: &value)
+            if value?.missingChunks.isEmpty == false {
+                node.recordChunkedKey(key)
+                retry = .atomic(key, atomicCommand)
+            }
+        }
+        node.continueChunkedRead(RequestID(session: id, number: number), with: retry)
+        return retry != nil
+    }
+
+    /// Maximum total size of one connection's buffered GREP replies, in bytes.
+    private static let maxGrepBytes = 16 << 20
+
+    /// Buffers a batch of grep hits and requests the next one, until the summary arrives. Cancels
+    /// the search if the buffer is full.
+    private func collect(
+        _ batch: GrepBatch, _ number: UInt64, node: inout Node, output: inout IOBuffer
+    ) {
+        guard let grep = queue.pendingGrep(number) else { return }
+        let (before, wasTruncated) = (grep.size, grep.isTruncated)
+        let hasCapacity = grep.add(
+            batch.hits, capacity: Self.maxGrepBytes - grepBytes, isOnlyBuffer: grepBytes == before)
+        grepBytes += grep.size - before
+        if grep.isTruncated, !wasTruncated { node.context.metrics.grep.repliesTruncated += 1 }
+        if let summary = batch.summary {
+            grepBytes -= grep.size
+            grep.finish(summary, capacity: Self.maxGrepBytes - grepBytes, now: node.now.instant) {
+                node.greps.cursor(at: $0, of: grep.query, node.context)
+            }
+            grepBytes += grep.size
+            _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
+            return flush(&output, node: &node)
+        }
+        if !batch.hits.isEmpty {
+            node.greps.streams[batch.stream]?.collectedBytes = max(grep.size, grep.hits.memory)
+        }
+        let next: Request =
+            hasCapacity ? .grepNext(stream: batch.stream) : .grepCancel(stream: batch.stream)
+        node.handle(
+            .request(next, RequestID(session: id, number: number), deadline: nil), at: node.now)
+    }
+}
+
+/// Receives responses and push messages, and writes replies in the order of their commands.
+extension RedisConnection {
+    /// Writes a reply immediately, or queues it if earlier commands are still waiting.
+    func reply(_ output: inout IOBuffer, _ write: (inout IOBuffer) -> Void) {
+        guard queue.isEmpty else {
+            write(&scratch)
+            queue.append(ready: scratch.bytes)
+            scratch.removeAll()
+            return scratch.shrink(keeping: Connection.readSize)
+        }
+        let start = output.count
+        write(&output)
+        countIfError(in: output, at: start)
+    }
+
+    /// Handles the node's response to request `number`, then writes every reply that is complete
+    /// and next in order.
+    package func deliver(
+        _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
+    ) {
+        var size = 0
+        lastActivityTime = node.now
+        if ownWrites.hasInFlight { finishOwnWrite(response, number, node: &node) }
+        defer { if !deferredPushes.isEmpty { releasePushes(&output) } }
+        if let login = pendingLogin, login.number == number {
+            return finish(login, response, node: &node, output: &output)
+        }
+        switch response {
+        case .hits(let batch):
+            return collect(batch, number, node: &node, output: &output)
+        case .entry(let entry?) where entry.contentType.isChunked:
+            if retryIfChunked(of: entry, number, node: &node) { return }
+        case .entry, .atomic: size = response.valueBytes
+        case .failure:
+            pendingCommand?.recordFailure(number)
+            if keyCollectors.removeValue(forKey: number) != nil {
+                node.context.budget.release(MemoryHolder(.listings, session: id, number: number))
+            }
+        default: break
+        }
+        if continueScript(response, number, node: &node) { return }
+        if databaseFlush?.number == number { return continueFlush(after: response, node: &node) }
+        if !transactions.isEmpty {
+            transactions[number] = nil
+            if finishExec(response, number, node: &node, output: &output) { return }
+        }
+        guard queue.receive(.response(response), size: size, number) else { return }
+        flush(&output, node: &node)
+    }
+
+    package func deliver(
+        _ page: KeyspaceQueryResult, _ number: UInt64, node: inout Node, output: inout IOBuffer
+    ) {
+        if databaseFlush?.number == number { return continueFlush(with: page, node: &node) }
+        var page = page
+        if collect(&page, number, node: &node) { return }
+        let size = page.keys.reduce(0) { $0 + $1.bytes.count }
+        let isTooLong = page.count == KeyspaceQueryResult.rejected.count
+        let result: ReplyQueue.PartResult =
+            isTooLong ? .response(.failure(KeyCollector.replyTooLarge)) : .page(page)
+        guard queue.receive(result, size: size, number) else { return }
+        flush(&output, node: &node)
+    }
+
+    private static let written = Response.written(WriteReceipt(version: .zero, acks: 0, owners: 0))
+
+    /// Handles the result of a fast-path read or SET. If the command is the oldest one, as it
+    /// usually is, the reply is written directly.
+    package func deliver(
+        _ reply: FastPathReplies.Reply, of replies: borrowing FastPathReplies, node: inout Node,
+        output: inout IOBuffer
+    ) {
+        lastActivityTime = node.now
+        var record: RecordView?
+        if case .value(let start) = reply.kind { record = replies.record(at: start) }
+        guard multiKeyResult.parts == 0,
+            let (format, version, command) = queue.removeIfOldest(reply.number)
+        else {
+            let isReceived =
+                if case .ok = reply.kind {
+                    queue.receive(.response(Self.written), reply.number)
+                } else {
+                    queue.receive(record: record, reply.number)
+                }
+            if isReceived, queue.isReady { flush(&output, node: &node) }
+            return
+        }
+        let start = output.count
+        switch format {
+        case .ok: output.appendOK()
+        case .get: ReplyEncoder.appendString(record.map(FetchedValue.init), version, to: &output)
+        default: encoder.append(record.map(FetchedValue.init), format, version, to: &output)
+        }
+        countIfError(in: output, at: start)
+        if let command { recordReply(command) }
+        endSpans()
+        if queue.isReady || pendingCommand != nil || barrierRequest != nil {
+            flush(&output, node: &node)
+        }
+    }
+
+    package func deliver(
+        _ text: String, _ number: UInt64, node: inout Node, output: inout IOBuffer
+    ) {
+        guard queue.receive(.text(text), size: text.utf8.count, number) else { return }
+        flush(&output, node: &node)
+    }
+
+    /// A subscriber is disconnected when its output buffer reaches this many bytes, as in Redis.
+    private static let maxPubSubOutput = 32 << 20
+
+    /// Returns whether the output has room for a push message, and closes the connection if not.
+    func hasRoomForPush(_ output: borrowing IOBuffer) -> Bool {
+        guard output.count + queue.bytes + deferredPushes.count >= Self.maxPubSubOutput else {
+            return true
+        }
+        isClosing = true
+        return false
+    }
+
+    /// Sends a push message after the replies to all earlier commands, including a command whose
+    /// requests have been submitted only in part.
+    ///
+    /// - Parameter waitsForExec: Whether the message must also follow the reply to a running EXEC.
+    func push(_ output: inout IOBuffer, waitsForExec: Bool, _ write: (inout IOBuffer) -> Void) {
+        guard isInsideReply || waitsForExec && isExecRunning else { return reply(&output, write) }
+        var message = IOBuffer()
+        write(&message)
+        deferredPushes += message.bytes
+    }
+
+    /// Sends the deferred push messages, unless they must still wait.
+    private func releasePushes(_ output: inout IOBuffer) {
+        guard !isInsideReply, !isExecRunning else { return }
+        let messages = deferredPushes
+        deferredPushes = []
+        reply(&output) { $0.append(messages) }
+    }
+
+    private var isInsideReply: Bool { pendingCommand?.sentCount ?? 0 > 0 }
+
+    private var isExecRunning: Bool { barrierRequest.flatMap { queue.pendingExec($0) } != nil }
+
+    /// Sends a Pub/Sub message, after the replies to all earlier commands.
+    package func deliver(
+        _ message: PublishedMessage, _ payloads: SharedPayloads, output: inout IOBuffer
+    ) {
+        guard mayReceive(message), hasRoomForPush(output) else { return }
+        let prefix = Subscriptions.shardPrefix
+        let isShardChannel = message.channel.starts(with: prefix)
+        func appendHeader(to buffer: inout IOBuffer) {
+            buffer.appendPushHeader(message.pattern == nil ? 3 : 4, state.version)
+            buffer.appendBulk(
+                isShardChannel ? "smessage" : message.pattern == nil ? "message" : "pmessage")
+            if let pattern = message.pattern { buffer.appendBulk(pattern) }
+            buffer.appendBulk(
+                isShardChannel ? Array(message.channel.dropFirst(prefix.count)) : message.channel)
+        }
+        let size = message.payload.count
+        guard size >= ReplyQueue.minSharedSize, !isInsideReply,
+            !queue.isEmpty || output.count + size > ReplyQueue.sharedWindow
+        else {
+            return push(&output, waitsForExec: false) {
+                appendHeader(to: &$0)
+                $0.appendBulk(message.payload)
+            }
+        }
+        reply(&output) {
+            appendHeader(to: &$0)
+            $0.append(text: "$\(size)\r\n")
+        }
+        queue.append(shared: payloads.share(message.payload))
+    }
+
+    /// Sends a line of MONITOR output. The line is dropped if the client's output buffer is full.
+    package func deliver(line: [UInt8], output: inout IOBuffer) {
+        guard output.count + queue.bytes < IOBuffer.outputHighWaterMark else { return }
+        reply(&output) { $0.append(line) }
+    }
+
+    /// Writes the replies of completed commands in order, stopping at the first command that is
+    /// still waiting.
+    func flush(_ output: inout IOBuffer, node: inout Node) {
+        while queue.sharedBytes == 0 || queue.writeSharedPayload(to: &output),
+            let count = queue.oldestCompletePartCount()
+        {
+            if queue[0].isSuppressed {
+                var discarded = IOBuffer()
+                guard writeReply(count, to: &discarded, node: &node) else { return }
+            } else {
+                guard writeReply(count, to: &output, node: &node) else { return }
+            }
+            if let command = queue[count - 1].command { recordReply(command) }
+            queue.remove(count)
+            endSpans()
+            if ownWrites.hasFinished { appendOwnInvalidations(to: &output) }
+        }
+        if queue.isEmpty { barrierRequest = nil }
+        let count = queue.partialPartCount
+        guard count > 0, pendingCommand != nil,
+            consumeParts(count, isComplete: false, to: &output, node: &node)
+        else { return }
+        queue.remove(count)
+    }
+
+    /// Writes the reply to the oldest command from the results of its `count` queued requests.
+    /// Returns false if a failure aborted a partly written reply.
+    private func writeReply(_ count: Int, to output: inout IOBuffer, node: inout Node) -> Bool {
+        let start = output.count
+        if count == 1, multiKeyResult.parts == 0 {
+            if case .fetched = queue[0].result {
+                queue.withValue(at: 0) {
+                    encoder.append($0, queue[0].format, queue[0].version, to: &output)
+                }
+            } else {
+                append(queue[0], to: &output)
+            }
+        } else {
+            guard consumeParts(count, isComplete: true, to: &output, node: &node) else {
+                return false
+            }
+            multiKeyResult = MultiKeyResult()
+        }
+        countIfError(in: output, at: start, parts: count)
+        return true
+    }
+
+    var encoder: ReplyEncoder {
+        ReplyEncoder(now: lastInputTime, database: state.database, maxReplySize: maxReplySize)
+    }
+
+    /// Writes the reply to a command that made a single request, and updates the connection state
+    /// that depends on it.
+    private func append(_ part: ReplyQueue.Part, to output: inout IOBuffer) {
+        switch part.format {
+        case .grep(let grep): grepBytes -= grep.size
+        case .watch: recordWatchedVersions(1)
+        case .channels(let rule):
+            guard case .response(.atomic(let names, let version)) = part.result else { break }
+            var visible = part
+            visible.result = .response(.atomic(visibleChannels(in: names, rule), version))
+            return encoder.append(visible, to: &output)
+        default: break
+        }
+        encoder.append(part, to: &output)
+    }
+
+    /// Processes the oldest `count` per-key results of a multi-key command. MGET values are written
+    /// even before the command is complete. Returns false if a key failed after part of the reply
+    /// was written.
+    private func consumeParts(
+        _ count: Int, isComplete: Bool, to output: inout IOBuffer, node: inout Node
+    ) -> Bool {
+        let hasSentHeader = multiKeyResult.parts > 0 && multiKeyResult.failure == nil
+        for position in 0..<count { multiKeyResult.add(queue[position].result) }
+        guard case .values = queue[0].format else {
+            if case .watch = queue[0].format { recordWatchedVersions(count) }
+            if isComplete { writeCombinedReply(&output) }
+            return true
+        }
+        if let failure = multiKeyResult.failure {
+            if hasSentHeader {
+                abortReply(failure, node: &node)
+            } else if isComplete {
+                writeCombinedReply(&output)
+            }
+            return !hasSentHeader
+        }
+        if !hasSentHeader {
+            output.appendArrayHeader(isComplete ? count : pendingCommand?.requestCount ?? count)
+        }
+        let version = queue[0].version
+        for position in 0..<count {
+            queue.withValue(at: position) {
+                ReplyEncoder.appendStringValue($0, version, to: &output)
+            }
+        }
+        return true
+    }
+
+    private func recordWatchedVersions(_ count: Int) {
+        for position in 0..<count {
+            if case .response(.atomic(_, let version)) = queue[position].result {
+                state.watched?.versions.append(version)
+            }
+        }
+    }
+
+    private func writeCombinedReply(_ output: inout IOBuffer) {
+        if let error = multiKeyResult.error { return output.appendError(error) }
+        switch queue[0].format {
+        case .ok, .watch: return output.appendOK()
+        default: break
+        }
+        output.appendInteger(multiKeyResult.existed)
+    }
+
+    /// Closes the connection after a failure in a partly written reply. RESP has no other way to
+    /// signal the error.
+    private func abortReply(_ failure: Failure, node: inout Node) {
+        node.context.warn(
+            "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
+        pendingCommand = nil
+        isClosing = true
+        queue.removeAll()
+    }
+}
+
+/// The memory of a connection beyond its buffers.
+extension RedisConnection {
+    package var memory: SessionMemory {
+        let transaction = (state.multiState?.footprint ?? 0) + (state.watched?.bytes ?? 0)
+        return SessionMemory(
+            requests: transaction + state.subscribedBytes + queue.resultBytes
+                + batch.footprint,
+            replies: queue.encodedBytes + deferredPushes.count, shared: queue.sharedBytes)
+    }
+
+    /// Moves shared messages from the reply queue to the output, which the client has emptied.
+    /// Returns whether there is new output.
+    package func refill(_ output: inout IOBuffer, node: inout Node) -> Bool {
+        guard queue.sharedBytes > 0 else { return false }
+        flush(&output, node: &node)
+        return !output.isEmpty
+    }
+
+    /// Releases the queued replies, because the connection is closed.
+    package func discardReplies() { queue.removeAll() }
+
+    /// Releases the memory that was allocated for commands with many arguments. Call this when the
+    /// connection is idle.
+    package func shrink() {
+        batch.shrink()
+        queue.shrink()
+    }
+}
+
+/// Notes the commands and errors of a Redis connection for the metrics and the slow log.
+extension RedisConnection {
+    private static let grepNumber = RESPCommandSpec.number(of: "grep")
+
+    /// Whether commands have their replies and are not yet in the node's metrics.
+    package var hasAnsweredRequests: Bool { !answered.isEmpty }
+
+    /// Calls `AnsweredRequests.record`. Another module's access to `answered` would pay for a
+    /// run-time exclusivity check.
+    package func recordAnsweredRequests(
+        in metrics: inout OperationMetrics, at now: Instant, outputEnd: UInt64, durableEnd: UInt64
+    ) { answered.record(in: &metrics, at: now, outputEnd: outputEnd, durableEnd: durableEnd) }
+
+    /// Notes a command whose reply was written while it was executed.
+    @inline(__always)
+    func recordImmediateReply(_ number: Int) { answered.add(number, startedAt: readTime) }
+
+    /// Notes a command whose reply has waited in the queue.
+    @inline(__always)
+    func recordReply(_ command: CommandLatencyTimer) {
+        answered.add(
+            command.spec, startedAt: command.isTimed ? command.startedAt : AnsweredRequests.untimed)
+        if command.isLogged { commandStats.logIfSlow(command, for: self, now: lastActivityTime) }
+    }
+
+    /// Times a command of the general path after its handler has run.
+    ///
+    /// - Parameter firstNumber: The queue's `nextNumber` before the handler ran.
+    func time(_ spec: RESPCommandSpec, _ arguments: RESPArguments, firstNumber: UInt64) {
+        guard pendingCommand != nil || !queue.isEmpty && queue.nextNumber != firstNumber else {
+            return recordImmediateReply(spec.number)
+        }
+        var timer = CommandLatencyTimer(spec.number, arguments, at: readTime)
+        timer.isLogged = !spec.traits.contains(.skipMonitor)
+        if pendingCommand != nil { pendingCommand?.timer = timer } else { attach(timer) }
+    }
+
+    /// Gives the timer to the newest entry of the queue, which is the last one of its command.
+    func attach(_ timer: CommandLatencyTimer) {
+        var timer = timer
+        timer.isTimed = timer.spec != Self.grepNumber && !isBlocked
+        queue.attach(timer)
+    }
+
+    /// Counts the reply that begins at offset `start` of the output if it is an error.
+    ///
+    /// - Parameter parts: The number of entries at the front of the queue that produced the reply.
+    @inline(__always)
+    private func countIfError(in output: borrowing IOBuffer, at start: Int, parts: Int = 0) {
+        guard output.count > start, output.readable[start] == UInt8(ascii: "-") else { return }
+        countError(UnsafeRawBufferPointer(rebasing: output.readable[start...]), parts: parts)
+    }
+
+    @inline(never)
+    private func countError(_ reply: UnsafeRawBufferPointer, parts: Int) {
+        for position in 0..<parts {
+            guard case .response(.failure(let failure)) = queue[position].result else { continue }
+            failSpan(failure.code.rawValue, parts: parts)
+            return answered.addError(failure.code.rawValue)
+        }
+        let prefix = reply.dropFirst().prefix(16).prefix { $0 > UInt8(ascii: " ") }
+        let code = ErrorReply.code(ofPrefix: String(decoding: prefix, as: UTF8.self))
+        failSpan(code, parts: parts)
+        answered.addError(code)
     }
 }

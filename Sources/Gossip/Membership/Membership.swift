@@ -24,43 +24,43 @@ package struct Membership: Sendable {
     var broadcasts = BroadcastQueue()
     /// Broadcast deduplication state per origin. Never iterated, so dictionary order cannot affect
     /// determinism.
-    var deduplicators: [NodeID: BroadcastDeduplicator] = [:]
-    var broadcastCount: UInt64 = 0
+    private var deduplicators: [NodeID: BroadcastDeduplicator] = [:]
+    private var broadcastCount: UInt64 = 0
     var probing = ProbeTracker()
     var seeds: SeedList
     var pulls: MemberTablePullTracker
-    var nextGossip = Instant(nanoseconds: .min)
+    private var nextGossip = Instant(nanoseconds: .min)
     /// The cached result of `nextMemberDeadline`, and the table revision for which it is valid.
-    var cachedMemberDeadline: (revision: UInt64, at: Instant)?
+    private var cachedMemberDeadline: (revision: UInt64, at: Instant)?
     /// The members of the topology, which are never removed from the table (rule S3). Iteration
     /// order is never relied on.
-    var pinned: Set<NodeID> = []
+    private var pinned: Set<NodeID> = []
     /// The members to which the caller has an open TCP stream. Never iterated.
-    var links: Set<NodeID> = []
+    private var links: Set<NodeID> = []
     /// This node's Lifeguard local health multiplier.
     package internal(set) var health: LocalHealth
-    var schedulingDelay = SchedulingDelay()
-    var hasStarted = false
+    private var schedulingDelay = SchedulingDelay()
+    private var hasStarted = false
     /// When `start` was called.
-    var startTime = Instant.distantFuture
+    private var startTime = Instant.distantFuture
     /// The boot epoch that the process started with, even if it has been raised since.
-    let firstBootEpoch: UInt64
+    private let firstBootEpoch: UInt64
     /// When this node first knew of another live member.
-    var firstContact: Instant?
+    private var firstContact: Instant?
     /// The last ping sent to a possible duplicate of this node.
-    var lastChallenge: (nonce: UInt64, at: Instant)?
+    private var lastChallenge: (nonce: UInt64, at: Instant)?
     /// A process at another address that peers list under this node's id with a higher boot epoch,
     /// and the deadline by which it must reply to a ping to prove that it is running.
-    var replacement: (bootEpoch: UInt64, due: Instant)?
+    private var replacement: (bootEpoch: UInt64, due: Instant)?
     /// The highest boot epoch of a duplicate that has contacted this node and does not replace it.
-    var refusedBootEpoch: UInt64 = 0
+    private var refusedBootEpoch: UInt64 = 0
     /// The highest boot epoch under which a peer has listed this node's id at another address.
-    var listedBootEpoch: UInt64 = 0
+    private var listedBootEpoch: UInt64 = 0
     /// The highest plausible boot epoch; updates above it are rejected. Boot epochs are start
     /// times, so the caller advances this limit with its own clock.
     package var maxBootEpoch = GossipLimit.maxCounter / 2
     /// Whether this node can accept and serve connections, as reported in every ack (rule S4).
-    var isHealthy = true
+    private(set) var isHealthy = true
 
     /// Creates the state machine for one node.
     ///
@@ -242,10 +242,1486 @@ package struct Membership: Sendable {
 
     /// Recomputes `nextWake`, never earlier than `now` even if a new deadline is already in the
     /// past. A late wake therefore always means that the caller was late.
-    mutating func schedule(now: Instant) {
+    private mutating func schedule(now: Instant) {
         guard hasStarted else { return }
         if firstContact == nil, !isIsolated { firstContact = now }
         compensateForPause(now: now)
         nextWake = max(now, earliestWake())
+    }
+
+    /// All known members in ascending id order, including this node and dead or departed members.
+    package var members: [MemberSnapshot] { table.peers.map(view) }
+
+    package func member(_ id: NodeID) -> MemberSnapshot? { table[id].map(view) }
+
+    /// Whether the member reports partitions that it is still recovering.
+    package func isRecovering(_ id: NodeID) -> Bool {
+        guard let index = table.index(of: id) else { return false }
+        return table.peers[index].versionedMetadata.metadata.recovering > 0
+    }
+
+    package var identity: MemberIdentity {
+        MemberIdentity(id: id, bootEpoch: localMember.state.bootEpoch)
+    }
+
+    package var metadata: MemberMetadata { localMember.versionedMetadata.metadata }
+
+    /// Whether this node has left the cluster permanently.
+    package var hasLeft: Bool { localMember.liveness == .left }
+
+    /// Whether no updates or broadcasts are queued. After `leave`, the process may exit once this
+    /// is true.
+    package var isDrained: Bool { dissemination.isEmpty && broadcasts.isEmpty }
+
+    /// The highest protocol version that all live members support, including this node; nil if
+    /// there is none. Members whose metadata has not arrived yet are ignored.
+    package var commonProtocol: UInt16? {
+        var range: ClosedRange<UInt16>? = nil
+        for peer in table.peers where peer.liveness.isLive && peer.versionedMetadata.version > 0 {
+            let theirs = peer.versionedMetadata.metadata.protocols
+            let (low, high) =
+                range.map {
+                    (max($0.lowerBound, theirs.lowerBound), min($0.upperBound, theirs.upperBound))
+                } ?? (theirs.lowerBound, theirs.upperBound)
+            guard low <= high else { return nil }
+            range = low...high
+        }
+        return range?.upperBound
+    }
+
+    /// The number of membership updates waiting to be sent.
+    package var queuedUpdates: Int { dissemination.count }
+    package var queuedBroadcasts: Int { broadcasts.count }
+    package var droppedBroadcasts: Int { broadcasts.dropped }
+
+    /// Whether no other member is live.
+    package var isIsolated: Bool { table.liveCount == (localMember.liveness.isLive ? 1 : 0) }
+
+    /// The number of alive or suspect members, including this node.
+    package var liveCount: Int { table.liveCount }
+
+    package var suspectCount: Int { table.liveCount - table.aliveCount }
+
+    /// A hash of the ids of the live members, independent of their incarnations. Nodes compare it
+    /// during cluster formation to check that they see the same members (rule P5).
+    package var viewDigest: UInt64 {
+        table.peers.reduce(0) { sum, peer in
+            guard peer.liveness.isLive else { return sum }
+            return sum
+                &+ FastHash.fold(peer.id.high ^ 0x9e37_79b9_7f4a_7c15, peer.id.low ^ 0x2545_f491)
+        }
+    }
+
+    private func view(_ peer: MemberRecord) -> MemberSnapshot {
+        MemberSnapshot(
+            id: peer.id, name: peer.name, address: peer.address,
+            bootEpoch: peer.state.bootEpoch, incarnation: peer.state.incarnation,
+            liveness: peer.liveness, since: peer.since, metadata: peer.versionedMetadata.metadata,
+            metadataVersion: peer.versionedMetadata.version, lastSeen: peer.lastSeen,
+            accusers: peer.suspicion?.accusers.count ?? 0, roundTrip: peer.roundTrip,
+            isSelf: peer.id == id)
+    }
+
+    private var localMember: MemberRecord {
+        guard let index = table.index(of: id) else {
+            preconditionFailure("node \(id) is missing from its own member table")
+        }
+        return table.peers[index]
+    }
+
+    private mutating func updateSelf(_ change: (inout MemberRecord) -> Void) {
+        guard let index = table.index(of: id) else {
+            preconditionFailure("node \(id) is missing from its own member table")
+        }
+        table.update(index, change)
+    }
+
+    /// Returns the earliest pending deadline. It is derived from the current state, so no timer has
+    /// to be set or cancelled.
+    private mutating func earliestWake() -> Instant {
+        var wake = Instant.distantFuture
+        if !isDrained && !isIsolated { wake = min(wake, nextGossip) }
+        guard !hasLeft else { return wake }
+        wake = min(wake, probing.wake(grace: grace(for:)), nextSeedContact, nextMemberDeadline)
+        if let replacement { wake = min(wake, replacement.due) }
+        if !isIsolated { wake = min(wake, probing.next) }
+        return wake
+    }
+
+    /// The earliest deadline of any suspect, dead or departed member, cached per table revision.
+    private var nextMemberDeadline: Instant {
+        mutating get {
+            if let cachedMemberDeadline, cachedMemberDeadline.revision == table.revision {
+                return cachedMemberDeadline.at
+            }
+            var first = Instant.distantFuture
+            for id in table.nonAlive {
+                guard let index = table.index(of: id) else { continue }
+                first = min(first, deadline(at: index))
+            }
+            cachedMemberDeadline = (table.revision, first)
+            return first
+        }
+    }
+
+    private func deadline(at index: Int) -> Instant {
+        switch table.peers[index].liveness {
+        case .alive: .distantFuture
+        case .suspect:
+            table.peers[index].suspicion.map {
+                $0.deadline(otherAliveCount: otherAliveCount) + grace(for: table.peers[index].id)
+            } ?? .distantFuture
+        case .dead: min(table.peers[index].retry.next, removalTime(at: index))
+        case .left: table.peers[index].id == id ? .distantFuture : removalTime(at: index)
+        }
+    }
+
+    /// Returns when a dead or departed member is removed from the member table; never if it is
+    /// pinned, as all members of the topology are.
+    private func removalTime(at index: Int) -> Instant {
+        table.peers[index].isPinned
+            ? .distantFuture : table.peers[index].since + configuration.deadMemberRetention
+    }
+
+    /// Handles the member deadlines that have passed: declares timed-out suspects dead, probes dead
+    /// members, and removes dead or departed members whose retention time is over, unless they are
+    /// in the topology.
+    private mutating func handleMemberDeadlines(now: Instant, into effects: inout [GossipEffect]) {
+        for id in table.nonAlive {
+            guard let index = table.index(of: id), deadline(at: index) <= now else { continue }
+            let liveness = table.peers[index].liveness
+            if !liveness.isLive, removalTime(at: index) <= now {
+                remove(id)
+            } else if !hasLeft {
+                if liveness == .suspect {
+                    declareDead(at: index, now: now, into: &effects)
+                } else if liveness == .dead {
+                    probeDead(at: index, now: now, into: &effects)
+                }
+            }
+        }
+    }
+
+    /// The extra time that a running peer gets to reply while this node is short of CPU time. A
+    /// peer with more work on the same machine is late by a multiple of this node's delay.
+    package var gracePeriod: Duration {
+        guard configuration.lifeguard.contains(.probe) else { return .zero }
+        let limit = configuration.probeInterval * configuration.suspicionMultiplier
+        return min(schedulingDelay.longest * 32, limit * (health.limit - 1))
+    }
+
+    /// A slow process keeps its connections and a crashed one does not, so the grace period does
+    /// not delay the detection of a crashed process.
+    private func grace(for member: NodeID) -> Duration {
+        links.contains(member) ? gracePeriod : .zero
+    }
+
+    /// Records that a timer of this node has fired `delay` after it was due.
+    package mutating func recordSchedulingDelay(_ delay: Duration, now: Instant) {
+        let before = schedulingDelay.longest
+        schedulingDelay.record(delay, at: now)
+        if schedulingDelay.longest != before { reschedule(now: now) }
+    }
+
+    /// Recomputes the deadlines after the grace period of any member has changed.
+    private mutating func reschedule(now: Instant) {
+        cachedMemberDeadline = nil
+        schedule(now: now)
+    }
+
+    /// Detects that this process was paused, from a call that comes more than one probe timeout
+    /// after `nextWake`. Probe and suspicion deadlines are then extended by the pause, so that
+    /// peers are not blamed for it.
+    private mutating func compensateForPause(now: Instant) {
+        let pause = now - nextWake
+        guard pause > configuration.probeTimeout else { return }
+        statistics.pauses += 1
+        nextWake = now
+        probing.postpone(by: pause)
+        for id in table.nonAlive {
+            guard let index = table.index(of: id), let suspicion = table.peers[index].suspicion
+            else { continue }
+            table.update(index) { $0.suspicion?.start = suspicion.start + pause }
+        }
+    }
+
+    /// Frees an entry of the member table by removing the member that has been dead or departed the
+    /// longest, sparing members of the topology. Returns false if there is none to remove.
+    private mutating func evictDeadMember() -> Bool {
+        let oldest = table.nonAlive.compactMap { table[$0] }.filter {
+            !$0.liveness.isLive && $0.id != id && !$0.isPinned
+        }
+        .min { ($0.since, $0.id) < ($1.since, $1.id) }
+        guard let oldest else { return false }
+        remove(oldest.id)
+        return true
+    }
+
+    private mutating func remove(_ id: NodeID) {
+        guard let index = table.index(of: id) else { return }
+        table.remove(at: index)
+        dissemination.remove(id)
+        deduplicators[id] = nil
+    }
+
+    /// Starts the periodic probe if it is due: one member per probe interval, scaled by the local
+    /// health multiplier.
+    private mutating func probeNext(now: Instant, into effects: inout [GossipEffect]) {
+        guard probing.next <= now else { return }
+        let interval = health.scaled(configuration.probeInterval)
+        probing.next = now + interval
+        guard let target = probing.takeNext(of: table, except: id, &random),
+            !probing.isInFlight(for: target)
+        else { return }
+        startProbe(
+            target, now: now, indirectAfter: health.scaled(configuration.probeTimeout),
+            deadlineAfter: interval, into: &effects)
+    }
+
+    /// Probes a member directly and indirectly at the same time, because there is already evidence
+    /// that it has failed.
+    private mutating func probeImmediately(
+        _ target: NodeID, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        guard target != id, let peer = table[target], peer.liveness.isLive,
+            !probing.isInFlight(for: target)
+        else { return }
+        startProbe(
+            target, now: now, indirectAfter: .zero,
+            deadlineAfter: health.scaled(configuration.probeTimeout), into: &effects)
+        sendIndirectProbes(now: now, into: &effects)
+    }
+
+    /// Probes a newly suspected member, with a probability chosen so that only a few nodes do so
+    /// (all of them in a small cluster). A real crash is then confirmed quickly, while a false
+    /// suspicion stays unconfirmed.
+    private mutating func probeToConfirm(
+        _ suspect: NodeID, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        guard configuration.lifeguard.contains(.suspicion), let peer = table[suspect],
+            peer.suspicion?.accusers.contains(id) == false,
+            Int.random(in: 0..<max(1, table.aliveCount), using: &random) < GossipLimit.maxAccusers
+        else { return }
+        probeImmediately(suspect, now: now, into: &effects)
+    }
+
+    private mutating func startProbe(
+        _ target: NodeID, now: Instant, indirectAfter: Duration, deadlineAfter: Duration,
+        into effects: inout [GossipEffect]
+    ) {
+        let probe = Probe(
+            target: target, nonce: random.next(), sent: now, indirectAt: now + indirectAfter,
+            deadline: now + deadlineAfter)
+        guard let peer = table[target], probing.begin(probe) else { return }
+        statistics.probes += 1
+        ping(peer, nonce: probe.nonce, into: &effects)
+    }
+
+    func pingMessage(_ nonce: UInt64, _ target: NodeID) -> GossipMessage {
+        .ping(nonce: nonce, target: target, digest: table.digest)
+    }
+
+    private mutating func ping(
+        _ peer: MemberRecord, nonce: UInt64, into effects: inout [GossipEffect]
+    ) {
+        send(
+            pingMessage(nonce, peer.id), to: peer.address, about: peer.id,
+            limit: configuration.maxPacketSize, into: &effects)
+    }
+
+    /// For each probe whose direct ping has timed out, sends ping requests to a few members and a
+    /// fallback probe over the target's TCP stream. A healthy ack on either path completes the
+    /// probe.
+    private mutating func sendIndirectProbes(now: Instant, into effects: inout [GossipEffect]) {
+        for probe in probing.takeDueForIndirect(by: now) {
+            let intermediaries = randomPeers(configuration.indirectProbes) {
+                $0.liveness == .alive && $0.id != probe.target
+            }
+            for intermediary in intermediaries {
+                send(
+                    .pingRequest(nonce: probe.nonce, target: probe.target),
+                    to: intermediary.address,
+                    about: intermediary.id, limit: configuration.maxPacketSize,
+                    atLeast: GossipLimit.minPingRequestSize, into: &effects)
+            }
+            probing.recordIndirectProbes(probe.nonce, by: intermediaries.count)
+            if links.contains(probe.target) {
+                statistics.streamProbes += 1
+                stream(.probe(nonce: probe.nonce), to: probe.target, into: &effects)
+            }
+        }
+    }
+
+    /// Handles probe timeouts: starts indirect probes, sends nacks that are due, and suspects the
+    /// targets of probes that reached their deadline.
+    private mutating func handleProbeTimeouts(now: Instant, into effects: inout [GossipEffect]) {
+        sendIndirectProbes(now: now, into: &effects)
+        for relay in probing.takeDueForNack(by: now) {
+            sendBody(
+                bareBody(.nack(nonce: relay.originNonce)), .nack(nonce: 0), to: relay.origin,
+                limit: relay.limit, into: &effects)
+        }
+        let failed = probing.inFlight.filter { $0.deadline + grace(for: $0.target) <= now }
+        for probe in failed { _ = probing.complete(probe.nonce) }
+        for probe in failed {
+            statistics.failedProbes += 1
+            adjustLocalHealth(probe.healthPenalty)
+            markSuspect(probe.target, now: now, into: &effects)
+        }
+    }
+
+    private mutating func adjustLocalHealth(_ change: Int) {
+        if configuration.lifeguard.contains(.probe) { health.adjust(change) }
+    }
+
+    /// Completes a probe on an ack that arrived directly, through an intermediary or over TCP. An
+    /// ack that says the member cannot serve connections is ignored, so the probe times out (rule
+    /// S4).
+    private mutating func completeProbe(_ nonce: UInt64, isHealthy: Bool) {
+        guard isHealthy, probing.complete(nonce) else { return }
+        adjustLocalHealth(-1)
+    }
+
+    private mutating func markSuspect(
+        _ target: NodeID, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        guard let index = table.index(of: target), table.peers[index].liveness.isLive
+        else { return }
+        var update = table.peers[index].makeUpdate(withMetadata: false)
+        update.state.liveness = .suspect
+        update.accusers = [id]
+        merge(update, at: index, now: now, into: &effects)
+        repeatSuspicions(into: &effects)
+    }
+
+    /// Gossips all suspicions again if there are several, starting with an alive member. The failed
+    /// members may have received every transmission, which would leave a suspicion unconfirmed
+    /// until its maximum timeout.
+    private mutating func repeatSuspicions(into effects: inout [GossipEffect]) {
+        let suspects = table.nonAlive.filter { table.liveness(of: $0) == .suspect }
+        guard suspects.count > 1, let peer = randomPeers(1, where: { $0.liveness == .alive }).first
+        else { return }
+        for suspect in suspects { dissemination.enqueue(suspect, .state) }
+        send(
+            .gossip, to: peer.address, about: peer.id, limit: configuration.maxPacketSize,
+            into: &effects)
+    }
+
+    /// The number of alive members other than this node, each of which could still confirm a
+    /// suspicion.
+    private var otherAliveCount: Int { table.aliveCount - (localMember.liveness == .alive ? 1 : 0) }
+
+    private mutating func declareDead(
+        at index: Int, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        var update = table.peers[index].makeUpdate(withMetadata: false)
+        update.state.liveness = .dead
+        statistics.deaths += 1
+        merge(update, at: index, now: now, into: &effects)
+    }
+
+    /// Probes a dead member. The ping carries the dead state, so a member that is running can
+    /// refute it (rule S3).
+    private mutating func probeDead(at index: Int, now: Instant, into effects: inout [GossipEffect])
+    {
+        var retry = table.peers[index].retry
+        // An open TCP connection shows that the dead member's host is up, so keep probing often:
+        // the member may only be paused or unreachable from this node.
+        let maxDelay =
+            links.contains(table.peers[index].id)
+            ? configuration.minDeadProbeDelay : configuration.maxDeadProbeDelay
+        retry.advance(from: now, upTo: maxDelay, &random)
+        table.update(index) { $0.retry = retry }
+        contactDeadMember(table.peers[index], into: &effects)
+    }
+
+    /// Pings a dead member. A member known only from the stored topology (boot epoch 0) has nothing
+    /// to refute. It is instead sent a request for its member table, starting at its own id, which
+    /// introduces the two nodes to each other.
+    private mutating func contactDeadMember(
+        _ peer: MemberRecord, into effects: inout [GossipEffect]
+    ) {
+        guard peer.state.bootEpoch == 0 else {
+            return ping(peer, nonce: random.next(), into: &effects)
+        }
+        pull(
+            after: peer.id.predecessor, seed: nil, isIntroduction: true, from: peer.address,
+            into: &effects)
+    }
+
+    mutating func handlePing(
+        _ nonce: UInt64, _ target: NodeID, _ digest: UInt64, _ origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard target == id else { return }
+        send(
+            .ack(nonce: nonce, digest: table.digest, healthy: isHealthy), to: origin.address,
+            about: origin.id, limit: limit(for: origin), into: &effects)
+        if isVerified(origin) { compare(digest, with: origin, now: now, into: &effects) }
+    }
+
+    /// Forwards an ack to the member that requested the indirect probe, if there is one.
+    mutating func relayAck(
+        _ nonce: UInt64, isHealthy: Bool, into effects: inout [GossipEffect]
+    ) {
+        guard let relay = probing.takeRelay(nonce) else { return }
+        let reply = GossipMessage.relayedAck(nonce: relay.originNonce, healthy: isHealthy)
+        sendBody(bareBody(reply), reply, to: relay.origin, limit: relay.limit, into: &effects)
+    }
+
+    mutating func handleAck(
+        _ nonce: UInt64, _ digest: UInt64, _ healthy: Bool, _ origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        relayAck(nonce, isHealthy: healthy, into: &effects)
+        guard let probe = probing.probe(nonce), probe.target == origin.id,
+            let index = table.index(of: origin.id)
+        else { return }
+        table.update(index) {
+            $0.lastSeen = now
+            $0.verifiedAddress = origin.address
+            $0.recordRoundTrip(now - probe.sent)
+        }
+        completeProbe(nonce, isHealthy: healthy)
+        compare(digest, with: origin, now: now, into: &effects)
+    }
+
+    /// Pings `target` on behalf of a live member; unknown requesters and targets are ignored. To
+    /// prevent amplification attacks, a request from an unverified address may cause at most its
+    /// own size in traffic: half for the ping, and a quarter each for a nack and a late ack.
+    private mutating func handlePingRequest(
+        _ nonce: UInt64, _ target: NodeID, _ origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard table.liveness(of: origin.id)?.isLive == true, target != id,
+            let peer = table[target]
+        else { return }
+        let nacks = configuration.lifeguard.contains(.probe)
+        let relay = ProbeTracker.Relay(
+            nonce: random.next(), origin: origin.address, originNonce: nonce,
+            limit: isVerified(origin) ? configuration.maxPacketSize : origin.size / 4,
+            nackAt: nacks ? now + configuration.probeTimeout * 4 / 5 : nil)
+        probing.relay(relay)
+        send(
+            pingMessage(relay.nonce, target), to: peer.address, about: target,
+            limit: isVerified(origin) ? configuration.maxPacketSize : origin.size / 2,
+            into: &effects)
+    }
+
+    /// Applies a membership update from a peer, disseminates any change and reports it to the
+    /// caller.
+    ///
+    /// `isFromSync` marks an update that came from a state sync rather than from gossip. A member
+    /// listed as dead there is only suspected here. Otherwise, when a network partition heals, each
+    /// side would declare the other side's live members dead.
+    private mutating func apply(
+        _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard update.id != id else {
+            applyUpdateAboutSelf(update, from: origin, now: now, into: &effects)
+            return
+        }
+        guard update.state.bootEpoch <= maxBootEpoch else {
+            rejectImplausible(update, from: origin, into: &effects)
+            return
+        }
+        guard let index = table.index(of: update.id) else {
+            addMember(update, from: origin, isFromSync: isFromSync, now: now, into: &effects)
+            return
+        }
+        let known = table.peers[index].state
+        let boot = MemberIdentity(id: update.id, bootEpoch: update.state.bootEpoch)
+        // If another member follows the new process, all must, so that they agree.
+        if origin.id == update.id, isDuplicate(boot, at: update.address) { return }
+        guard !update.state.isImplausible(after: known) else {
+            rejectImplausible(update, from: origin, into: &effects)
+            return
+        }
+        var update = update
+        if isFromSync, update.state.liveness == .dead, known.liveness.isLive,
+            update.state.incarnation == known.incarnation,
+            update.state.bootEpoch == known.bootEpoch
+        {
+            update.state.liveness = .suspect
+            update.accusers = [origin.id]
+        }
+        merge(update, at: index, now: now, into: &effects)
+    }
+
+    /// Merges an update into a known member. The results of this node's own failure detector are
+    /// also applied this way.
+    mutating func merge(
+        _ update: MembershipUpdate, at index: Int, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        let old = table.peers[index].liveness
+        var merge = MemberChange()
+        table.update(index) { merge = $0.merge(update) }
+        let isConfirmed = updateSuspicion(update, at: index, isNew: merge.stateChanged, now: now)
+        guard !merge.isEmpty || isConfirmed else { return }
+        if merge.isNewProcess { probing.cancel(update.id) }
+        handleLivenessChange(index, changedFrom: old, now: now)
+        if merge.metadataChanged { disseminate(update.id, .metadata) }
+        if merge.stateChanged || isConfirmed { disseminate(update.id, .state) }
+        emitEvents(merge, index, into: &effects)
+        if merge.event == .suspected {
+            statistics.suspicions += 1
+            probeToConfirm(update.id, now: now, into: &effects)
+        } else if merge.event == .recovered {
+            statistics.recoveries += 1
+        }
+    }
+
+    /// Adds an unknown member to the table, even if the update says that it is suspect or dead
+    /// (rule S2).
+    private mutating func addMember(
+        _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard update.state.incarnation <= GossipLimit.maxIncarnationJump else {
+            rejectImplausible(update, from: origin, into: &effects)
+            return
+        }
+        guard table.peers.count < configuration.maxMembers || evictDeadMember() else {
+            effects.append(.rejected(.tableFull(update.id, from: origin.address)))
+            return
+        }
+        let retry = RetrySchedule(first: now, delay: configuration.minDeadProbeDelay)
+        insert(MemberRecord(update, now: now, retry: retry))
+        guard let index = table.index(of: update.id) else { return }
+        _ = updateSuspicion(update, at: index, isNew: true, now: now)
+        // Do not gossip a dead or departed member learned from a peer's member table: such a table
+        // also lists members that died long ago, which the cluster already knows.
+        guard update.state.liveness.isLive else {
+            if !isFromSync { disseminate(update.id, .state) }
+            return
+        }
+        disseminate(update.id, update.versionedMetadata == nil ? .state : .metadata)
+        probing.add(update.id, &random)
+        effects.append(.changed(MemberEvent(kind: .joined, member: view(table.peers[index]))))
+    }
+
+    /// Starts, confirms or clears the member's suspicion to match its state. Returns true if an
+    /// existing suspicion gained an accuser.
+    private mutating func updateSuspicion(
+        _ update: MembershipUpdate, at index: Int, isNew: Bool, now: Instant
+    ) -> Bool {
+        let peer = table.peers[index]
+        guard peer.liveness == .suspect else {
+            table.update(index) { $0.suspicion = nil }
+            return false
+        }
+        if isNew || peer.suspicion == nil {
+            let suspicion = Suspicion(
+                start: now, accusers: update.accusers, members: table.liveCount,
+                configuration: configuration)
+            table.update(index) { $0.suspicion = suspicion }
+            return false
+        }
+        guard update.state == peer.state, var suspicion = peer.suspicion else { return false }
+        var isConfirmed = false
+        for accuser in update.accusers where suspicion.confirm(by: accuser) { isConfirmed = true }
+        table.update(index) { $0.suspicion = suspicion }
+        return isConfirmed
+    }
+
+    private mutating func handleLivenessChange(
+        _ index: Int, changedFrom old: MemberStatus.Liveness, now: Instant
+    ) {
+        let peer = table.peers[index]
+        guard peer.liveness != old else { return }
+        let retry = RetrySchedule(
+            first: now + configuration.minDeadProbeDelay, delay: configuration.minDeadProbeDelay)
+        table.update(index) {
+            $0.since = now
+            $0.retry = retry
+        }
+        if peer.liveness.isLive && !old.isLive { probing.add(peer.id, &random) }
+    }
+
+    private func emitEvents(_ merge: MemberChange, _ index: Int, into effects: inout [GossipEffect])
+    {
+        let member = view(table.peers[index])
+        if let kind = merge.event {
+            effects.append(.changed(MemberEvent(kind: kind, member: member)))
+        }
+        if merge.metadataChanged && !merge.isNewProcess {
+            effects.append(.changed(MemberEvent(kind: .metadataChanged, member: member)))
+        }
+    }
+
+    /// Queues an update for gossip and resets the state sync backoff, because other members' tables
+    /// may now differ from this one.
+    private mutating func disseminate(_ id: NodeID, _ kind: DisseminationQueue.Kind) {
+        dissemination.enqueue(id, kind)
+        pulls.syncDelay = configuration.probeInterval
+    }
+
+    private mutating func rejectImplausible(
+        _ update: MembershipUpdate, from origin: PacketOrigin, into effects: inout [GossipEffect]
+    ) {
+        statistics.implausible += 1
+        effects.append(
+            .rejected(
+                .implausible(
+                    update.id, incarnation: update.state.incarnation, from: origin.address)))
+    }
+
+    /// Handles an update about this node. A suspect, dead or left state at or above the node's
+    /// current incarnation is refuted with a higher incarnation.
+    private mutating func applyUpdateAboutSelf(
+        _ update: MembershipUpdate, from origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard !hasLeft else { return }
+        let mine = localMember.state
+        if update.address != localMember.address, update.state.liveness.isLive,
+            update.state.bootEpoch > mine.bootEpoch || isNewcomer(now: now)
+        {
+            challenge(update.address, now: now, into: &effects)
+        }
+        guard update.state.bootEpoch >= mine.bootEpoch else {
+            // The update describes an earlier boot of this node, so gossip the current state and
+            // metadata.
+            disseminate(id, .state)
+            disseminate(id, .metadata)
+            return
+        }
+        guard update.address == localMember.address || !update.state.liveness.isLive else {
+            if update.state.bootEpoch <= maxBootEpoch {
+                listedBootEpoch = max(listedBootEpoch, update.state.bootEpoch)
+            }
+            return supersedeDuplicate(into: &effects)
+        }
+        guard update.state.bootEpoch <= maxBootEpoch,
+            !update.state.isImplausible(after: mine)
+        else {
+            rejectImplausible(update, from: origin, into: &effects)
+            return
+        }
+        guard update.state.bootEpoch == mine.bootEpoch else {
+            return handleHigherBootEpoch(update, now: now, into: &effects)
+        }
+        if update.state > mine {
+            if update.state.liveness != .alive { adjustLocalHealth(1) }
+            refute(update.state.incarnation)
+        } else if update.state.liveness != .alive {
+            disseminate(id, .state)
+        }
+        if let received = update.versionedMetadata,
+            received.version > localMember.versionedMetadata.version
+        {
+            updateSelf { $0.versionedMetadata.version = received.version + 1 }
+            disseminate(id, .metadata)
+        }
+        requestNewBootEpochIfNeeded(into: &effects)
+    }
+
+    /// Requests a new boot epoch, which restarts this node's incarnation and metadata version, if
+    /// peers have pushed either counter close to the limit at which other nodes reject it.
+    private func requestNewBootEpochIfNeeded(into effects: inout [GossipEffect]) {
+        guard
+            localMember.state.incarnation > GossipLimit.maxIncarnationJump / 2
+                || localMember.versionedMetadata.version > GossipLimit.maxCounter / 2
+        else { return }
+        effects.append(.bootEpochBehind(known: localMember.state.bootEpoch))
+    }
+
+    /// Refutes a suspicion by raising this node's incarnation above the given one. Does nothing
+    /// while this node cannot serve connections (rule S4).
+    private mutating func refute(_ incarnation: UInt64) {
+        guard isHealthy else { return }
+        statistics.refutations += 1
+        updateSelf { $0.state.incarnation = max($0.state.incarnation, incarnation) + 1 }
+        disseminate(id, .state)
+    }
+
+    /// Handles one raw datagram from the socket. Safe for arbitrary input: malformed bytes are
+    /// counted and rejected.
+    package mutating func receive(
+        _ bytes: ArraySlice<UInt8>, from source: Address, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard hasStarted else { return }
+        compensateForPause(now: now)
+        switch envelope.unwrap(bytes) {
+        case .heartbeat(let heartbeat):
+            receive(heartbeat, size: bytes.count, from: source, now: now, into: &effects)
+        case .body(let body):
+            guard let datagram = GossipDatagram(body) else { fallthrough }
+            let origin = PacketOrigin(id: datagram.sender.id, address: source, size: bytes.count)
+            statistics.received.count(kind: datagram.message.kind, bytes: bytes.count)
+            receive(datagram, origin, now: now, into: &effects)
+        case .corrupt:
+            statistics.undecodable += 1
+            effects.append(.rejected(.undecodable(from: source)))
+        case .unsupportedFormat(let format):
+            statistics.undecodable += 1
+            effects.append(.rejected(.unsupportedFormat(format, from: source)))
+        case .otherCluster(let name, let body):
+            rejectOtherCluster(name, body, size: bytes.count, from: source, into: &effects)
+        }
+        schedule(now: now)
+    }
+
+    package mutating func receive(
+        _ bytes: [UInt8], from source: Address, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        receive(bytes[...], from: source, now: now, into: &effects)
+    }
+
+    /// Reports a datagram from another cluster and sends a rejection so that the sender can log it
+    /// too. A rejection is never replied to, and is never larger than the datagram that caused it.
+    private mutating func rejectOtherCluster(
+        _ theirs: String, _ body: ArraySlice<UInt8>, size: Int, from source: Address,
+        into effects: inout [GossipEffect]
+    ) {
+        statistics.wrongCluster += 1
+        let mine = envelope.cluster
+        effects.append(.rejected(.wrongCluster(mine: mine, theirs: theirs, from: source)))
+        guard let datagram = GossipDatagram(body), datagram.message != .reject else { return }
+        sendBody(bareBody(.reject), .reject, to: source, limit: size, into: &effects)
+    }
+
+    mutating func receive(
+        _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard datagram.sender.id != id else {
+            receiveFromSelf(datagram, origin, now: now, into: &effects)
+            return
+        }
+        // Reply to a request for the member table (a pull) before applying its updates, so that a
+        // node that returns at a new address still finds its old address in the reply. Another
+        // process with the same id may still be running there.
+        let isPull = if case .pull = datagram.message { true } else { false }
+        if isPull, !hasLeft { dispatch(datagram.message, origin, now: now, into: &effects) }
+        let isTable = if case .table = datagram.message { true } else { false }
+        for update in datagram.updates {
+            apply(update, from: origin, isFromSync: isTable, now: now, into: &effects)
+        }
+        for broadcast in datagram.broadcasts { apply(broadcast, into: &effects) }
+        guard !hasLeft, !isPull else { return }
+        dispatch(datagram.message, origin, now: now, into: &effects)
+    }
+
+    private mutating func dispatch(
+        _ message: GossipMessage, _ origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        switch message {
+        case .ping(let nonce, let target, let digest):
+            handlePing(nonce, target, digest, origin, now: now, into: &effects)
+        case .ack(let nonce, let digest, let healthy):
+            handleAck(nonce, digest, healthy, origin, now: now, into: &effects)
+        case .pingRequest(let nonce, let target):
+            handlePingRequest(nonce, target, origin, now: now, into: &effects)
+        case .relayedAck(let nonce, let healthy): completeProbe(nonce, isHealthy: healthy)
+        case .nack(let nonce): probing.recordNack(nonce)
+        case .pull(let nonce, let after):
+            handlePull(nonce, after, origin, now: now, into: &effects)
+        case .table(let nonce, let next):
+            handleTable(nonce, next, origin, into: &effects)
+        case .gossip, .reject, .duplicateNode: break
+        }
+    }
+
+    private mutating func apply(
+        _ broadcast: GossipBroadcast, into effects: inout [GossipEffect]
+    ) {
+        // Accept broadcasts only from known members, so that unknown senders cannot make this node
+        // allocate state.
+        guard broadcast.origin.id != id, table.index(of: broadcast.origin.id) != nil,
+            deduplicators[broadcast.origin.id, default: BroadcastDeduplicator()].admit(broadcast)
+        else { return }
+        broadcasts.enqueue(broadcast)
+        effects.append(.broadcast(broadcast))
+    }
+
+    /// Handles a datagram that the caller has already decrypted. `size` is its size on the wire,
+    /// which limits any reply to an unverified source (rule S6).
+    package mutating func receive(
+        _ datagram: GossipDatagram, size: Int, from source: Address, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard hasStarted else { return }
+        compensateForPause(now: now)
+        statistics.received.count(kind: datagram.message.kind, bytes: size)
+        let origin = PacketOrigin(id: datagram.sender.id, address: source, size: size)
+        receive(datagram, origin, now: now, into: &effects)
+        schedule(now: now)
+    }
+
+    /// Encodes a datagram body with no piggybacked updates or broadcasts.
+    private func bareBody(_ message: GossipMessage) -> ByteWriter {
+        var writer = ByteWriter(capacity: configuration.maxPacketSize)
+        writeHeader(message, &writer)
+        writer.write(UInt8(0))
+        writer.write(UInt8(0))
+        return writer
+    }
+
+    private func writeHeader(_ message: GossipMessage, _ writer: inout ByteWriter) {
+        writer.write(id)
+        writer.write(localMember.state.bootEpoch)
+        message.encode(into: &writer)
+    }
+
+    /// Wraps a body in the envelope and sends it, unless the datagram would exceed `limit` bytes.
+    private mutating func sendBody(
+        _ body: ByteWriter, _ message: GossipMessage, to address: Address, limit: Int,
+        into effects: inout [GossipEffect]
+    ) {
+        guard body.bytes.count + envelope.overhead <= limit else { return }
+        emit(envelope.wrap(body.bytes), message, to: address, limit: limit, into: &effects)
+    }
+
+    private mutating func emit(
+        _ datagram: [UInt8], _ message: GossipMessage, to address: Address, limit: Int,
+        into effects: inout [GossipEffect]
+    ) {
+        guard datagram.count <= limit else { return }
+        statistics.sent.count(kind: message.kind, bytes: datagram.count)
+        effects.append(.send(datagram, to: address))
+    }
+
+    /// Sends a message with as many piggybacked updates as fit into `limit` bytes. A suspect or
+    /// dead state of the receiver goes first, so that the receiver can refute it.
+    ///
+    /// A quarter of the packet is reserved for user broadcasts if any are queued. Membership
+    /// updates get the rest, and broadcasts may use any space that updates leave (rule S5).
+    mutating func send(
+        _ message: GossipMessage, to address: Address, about receiver: NodeID, limit: Int,
+        atLeast minimum: Int = 0, into effects: inout [GossipEffect]
+    ) {
+        var body = ByteWriter(capacity: configuration.maxPacketSize)
+        writeHeader(message, &body)
+        let capacity = limit - envelope.overhead - body.bytes.count - 2
+        var updates = PacketSection(capacity: capacity - (broadcasts.isEmpty ? 0 : limit / 4))
+        addUpdate(about: receiver, to: &updates)
+        let transmissions = configuration.retransmitLimit(members: table.liveCount)
+        dissemination.send(limit: transmissions) { [table] topic in
+            guard let index = table.index(of: topic.id) else { return .taken }
+            guard !updates.isFull else { return .full }
+            let update = table.peers[index].makeUpdate(withMetadata: topic.kind == .metadata)
+            return updates.add { update.encode(into: &$0) } ? .taken : .skipped
+        }
+        var userBroadcasts = PacketSection(capacity: capacity - updates.bytes.count)
+        broadcasts.send(limit: transmissions) { broadcast in
+            guard !userBroadcasts.isFull else { return .full }
+            return userBroadcasts.add { broadcast.encode(into: &$0) } ? .taken : .skipped
+        }
+        if updates.isEmpty, userBroadcasts.isEmpty, minimum == 0,
+            let heartbeat = heartbeat(message, to: receiver)
+        {
+            emit(envelope.wrap(heartbeat), message, to: address, limit: limit, into: &effects)
+            return
+        }
+        updates.write(into: &body)
+        userBroadcasts.write(into: &body)
+        body.write(zeroes: max(0, minimum - envelope.overhead - body.bytes.count))
+        sendBody(body, message, to: address, limit: limit, into: &effects)
+    }
+
+    /// Piggybacks this node's view of the receiver, so that the receiver can refute it: if that
+    /// view is dead, left or, with the buddy system (Lifeguard §IV-C), suspect. A member with boot
+    /// epoch 0 has never been seen and has nothing to refute.
+    private func addUpdate(about receiver: NodeID, to updates: inout PacketSection) {
+        guard let index = table.index(of: receiver) else { return }
+        let peer = table.peers[index]
+        guard peer.liveness != .alive, peer.state.bootEpoch > 0,
+            peer.liveness != .suspect || configuration.lifeguard.contains(.buddy)
+        else { return }
+        updates.add { peer.makeUpdate(withMetadata: false).encode(into: &$0) }
+    }
+
+    /// Runs a gossip round if one is due, sending queued updates and broadcasts to a few random
+    /// live members.
+    mutating func gossip(now: Instant, into effects: inout [GossipEffect]) {
+        guard nextGossip <= now, !isDrained else { return }
+        nextGossip = now + configuration.gossipInterval
+        for peer in randomPeers(configuration.gossipFanout, where: \.liveness.isLive) {
+            guard !isDrained else { return }
+            send(
+                .gossip, to: peer.address, about: peer.id, limit: configuration.maxPacketSize,
+                into: &effects)
+        }
+    }
+
+    /// Returns up to `count` other members that satisfy `qualifies`, chosen uniformly at random.
+    /// Uses rejection sampling, and falls back to a full scan after too many misses.
+    private mutating func randomPeers(_ count: Int, where qualifies: (MemberRecord) -> Bool)
+        -> [MemberRecord]
+    {
+        var chosen: [Int] = []
+        var misses = 0
+        while chosen.count < count, misses < 16 + 4 * count {
+            let pick = Int.random(in: 0..<table.peers.count, using: &random)
+            if !chosen.contains(pick), table.peers[pick].id != id, qualifies(table.peers[pick]) {
+                chosen.append(pick)
+            } else {
+                misses += 1
+            }
+        }
+        if chosen.count < count {
+            var rest = table.peers.indices.filter {
+                !chosen.contains($0) && table.peers[$0].id != id && qualifies(table.peers[$0])
+            }
+            rest.shuffle(using: &random)
+            chosen += rest.prefix(count - chosen.count)
+        }
+        return chosen.map { table.peers[$0] }
+    }
+
+    /// Returns whether the member's last direct ack came from this source address.
+    private func isVerified(_ origin: PacketOrigin) -> Bool {
+        table[origin.id]?.verifiedAddress == origin.address
+    }
+
+    /// Returns the maximum reply size. To prevent amplification, an unverified source never
+    /// receives more bytes than it sent (rule S6).
+    func limit(for origin: PacketOrigin) -> Int {
+        isVerified(origin)
+            ? configuration.maxPacketSize : min(origin.size, configuration.maxPacketSize)
+    }
+}
+
+/// Joining through seeds, and state sync for missed updates. Members with a TCP stream compare
+/// their tables over it and exchange the differences (rule S5). Without a stream, a node pulls the
+/// peer's table over UDP in ascending id order, one packet at a time.
+extension Membership {
+    /// The current upper limit of the retry delay for seeds.
+    private var maxSeedDelay: Duration {
+        isIsolated
+            ? configuration.maxSeedRetryDelayIsolated : configuration.maxSeedRetryDelayConnected
+    }
+
+    /// Returns whether the member that replied from this seed is live, in which case the seed need
+    /// not be contacted.
+    private func hasLiveMember(_ seed: SeedList.Seed) -> Bool {
+        seed.memberID.map { table[$0]?.liveness.isLive == true } ?? false
+    }
+
+    /// The configured seeds, as addresses or hostnames, that lead to no live node.
+    package var unreachableSeeds: [Address] {
+        let unreachable = seeds.seeds.filter { $0.name == nil && !hasLiveMember($0) }.map(\.address)
+        let names = seeds.hostnames.filter { name in
+            !name.resolvesToSelf
+                && !seeds.seeds.contains { $0.name == name.address && hasLiveMember($0) }
+        }
+        return unreachable + names.map(\.address)
+    }
+
+    private var nextSeedContact: Instant {
+        let maxDelay = maxSeedDelay
+        let interval = resolveInterval
+        let first = seeds.hostnames.indices.reduce(Instant.distantFuture) {
+            min($0, seeds.nextResolution($1, interval: interval))
+        }
+        return seeds.seeds.indices.reduce(first) { earliest, index in
+            hasLiveMember(seeds.seeds[index])
+                ? earliest : min(earliest, seeds.nextContact(index, maxDelay: maxDelay))
+        }
+    }
+
+    private mutating func contactSeeds(now: Instant, into effects: inout [GossipEffect]) {
+        resolveNames(now: now, into: &effects)
+        let maxDelay = maxSeedDelay
+        for index in seeds.seeds.indices {
+            guard !hasLiveMember(seeds.seeds[index]),
+                seeds.nextContact(index, maxDelay: maxDelay) <= now
+            else { continue }
+            seeds.markContacted(index, now: now, maxDelay: maxDelay)
+            let address = seeds.seeds[index].address
+            pull(after: nil, seed: address, from: address, into: &effects)
+        }
+    }
+
+    /// The interval between DNS lookups of seed hostnames, which is shorter while the node is
+    /// isolated.
+    private var resolveInterval: Duration {
+        isIsolated ? configuration.resolveIntervalIsolated : configuration.resolveIntervalConnected
+    }
+
+    private mutating func resolveNames(now: Instant, into effects: inout [GossipEffect]) {
+        for index in seeds.hostnames.indices
+        where seeds.nextResolution(index, interval: resolveInterval) <= now {
+            seeds.markResolving(index, now: now)
+            effects.append(.resolve(seeds.hostnames[index].address))
+        }
+    }
+
+    /// Delivers the result of `GossipEffect.resolve`. `addresses` is empty if the lookup failed.
+    package mutating func resolved(
+        _ name: Address, to addresses: [Address], now: Instant, into effects: inout [GossipEffect]
+    ) {
+        seeds.resolved(name, to: addresses, except: localMember.address)
+        guard hasStarted, !hasLeft else { return }
+        contactSeeds(now: now, into: &effects)
+        schedule(now: now)
+    }
+
+    /// Requests a page of a peer's member table, and includes this node's own state and metadata.
+    /// The request is padded because the reply may not be larger than the request (rule S6).
+    mutating func pull(
+        after cursor: NodeID?, seed: Address?, isIntroduction: Bool = false, from address: Address,
+        into effects: inout [GossipEffect]
+    ) {
+        let pull = MemberTablePullTracker.Pull(
+            nonce: random.next(), seed: seed, isIntroduction: isIntroduction)
+        pulls.add(pull)
+        statistics.pulls += 1
+        var body = ByteWriter(capacity: configuration.maxPacketSize)
+        writeHeader(.pull(nonce: pull.nonce, after: cursor), &body)
+        body.write(UInt8(1))
+        localMember.makeUpdate(withMetadata: true).encode(into: &body)
+        body.write(UInt8(0))
+        let padding = configuration.maxPacketSize - envelope.overhead - body.bytes.count
+        body.write(zeroes: max(0, padding))
+        sendBody(
+            body, .pull(nonce: 0, after: nil), to: address, limit: configuration.maxPacketSize,
+            into: &effects)
+    }
+
+    private mutating func handlePull(
+        _ nonce: UInt64, _ after: NodeID?, _ origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        let limit = min(origin.size, configuration.maxPacketSize)
+        let first = after.map(table.insertionIndex(of:)) ?? 0
+        let headerSize = bareBody(.table(nonce: nonce, next: id)).bytes.count
+        var updates = PacketSection(capacity: limit - envelope.overhead - headerSize)
+        var last = after
+        var next: NodeID?
+        for peer in table.peers[first...] where peer.id != after && shouldSync(peer, now: now) {
+            guard updates.add({ peer.makeUpdate(withMetadata: true).encode(into: &$0) }) else {
+                next = last
+                break
+            }
+            last = peer.id
+        }
+        var body = ByteWriter(capacity: configuration.maxPacketSize)
+        writeHeader(.table(nonce: nonce, next: updates.isEmpty ? nil : next), &body)
+        updates.write(into: &body)
+        body.write(UInt8(0))
+        sendBody(
+            body, .table(nonce: 0, next: nil), to: origin.address, limit: limit, into: &effects)
+    }
+
+    /// Returns whether a member is included when member tables are synced. Dead and departed
+    /// members outside the topology (not pinned) are included for only half of their retention
+    /// time, so that nodes do not keep re-adding them to each other's tables.
+    private func shouldSync(_ peer: MemberRecord, now: Instant) -> Bool {
+        guard peer.state.bootEpoch > 0 else { return false }
+        return peer.liveness.isLive || peer.isPinned
+            || now - peer.since < configuration.deadMemberRetention / 2
+    }
+
+    private mutating func handleTable(
+        _ nonce: UInt64, _ next: NodeID?, _ origin: PacketOrigin, into effects: inout [GossipEffect]
+    ) {
+        guard let request = pulls.take(nonce) else { return }
+        if let seed = request.seed { seeds.markReplied(seed, by: origin.id) }
+        // A reply with a `next` cursor contains at least one update, so paging always advances.
+        guard let next, !request.isIntroduction else { return }
+        if links.contains(origin.id) {
+            startSync(with: origin.id, into: &effects)
+        } else {
+            pull(after: next, seed: nil, from: origin.address, into: &effects)
+        }
+    }
+
+    /// Starts a state sync if a peer's table digest differs and queued gossip is unlikely to
+    /// explain the difference. Syncs that change nothing back off exponentially.
+    mutating func compare(
+        _ digest: UInt64, with origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        pulls.nextSync = min(pulls.nextSync, now + pulls.syncDelay)
+        guard digest != table.digest, pulls.nextSync <= now,
+            dissemination.isEmpty || pulls.nextSync + configuration.probeInterval * 4 <= now
+        else { return }
+        pulls.nextSync = now + pulls.syncDelay
+        let backoff = Backoff(from: pulls.syncDelay, to: configuration.maxDeadProbeDelay)
+        pulls.syncDelay = backoff.delay(doublings: 1)
+        if links.contains(origin.id) {
+            startSync(with: origin.id, into: &effects)
+        } else {
+            pull(after: nil, seed: nil, from: origin.address, into: &effects)
+        }
+    }
+}
+
+/// Fallback probes and state sync over the TCP streams that the caller maintains. Delivery is
+/// reliable and ordered while a stream lasts; messages lost when it breaks are made up for by the
+/// next sync.
+extension Membership {
+    /// Reports that the TCP stream to a member opened or closed. A new stream shows that the member
+    /// is reachable, so a member marked dead is probed immediately.
+    package mutating func linkChanged(to peer: NodeID, isUp: Bool, now: Instant) {
+        defer { reschedule(now: now) }
+        guard isUp else {
+            links.remove(peer)
+            return
+        }
+        links.insert(peer)
+        guard let index = table.index(of: peer), table.peers[index].liveness == .dead else {
+            return
+        }
+        table.update(index) { $0.retry.expedite(to: now) }
+    }
+
+    /// Handles one message from a member's stream, which the caller has already accepted. Safe for
+    /// arbitrary input; returns false if the bytes cannot be decoded.
+    package mutating func receive(
+        stream bytes: ArraySlice<UInt8>, from peer: NodeID, now: Instant,
+        into effects: inout [GossipEffect]
+    ) -> Bool {
+        guard hasStarted, peer != id else { return true }
+        guard let message = GossipStreamMessage(bytes) else {
+            statistics.undecodable += 1
+            return false
+        }
+        compensateForPause(now: now)
+        statistics.received.count(kind: 0, bytes: bytes.count)
+        switch message {
+        case .probe(let nonce):
+            stream(
+                .probeAck(nonce: nonce, healthy: isHealthy && !hasLeft), to: peer, into: &effects)
+        case .probeAck(let nonce, let healthy):
+            handleStreamAck(nonce, healthy, from: peer, now: now)
+        case .compare(let digests): compare(digests, with: peer, into: &effects)
+        case .differ(let buckets, let entries):
+            handleDiffer(buckets, entries, of: peer, now: now, into: &effects)
+        case .updates(let updates, let wanted):
+            handleUpdates(updates, wanted, from: peer, now: now, into: &effects)
+        }
+        schedule(now: now)
+        return true
+    }
+
+    mutating func stream(
+        _ message: GossipStreamMessage, to peer: NodeID, into effects: inout [GossipEffect]
+    ) {
+        let bytes = message.encoded()
+        statistics.sent.count(kind: 0, bytes: bytes.count)
+        effects.append(.stream(bytes, to: peer))
+    }
+
+    private mutating func handleStreamAck(
+        _ nonce: UInt64, _ healthy: Bool, from peer: NodeID, now: Instant
+    ) {
+        guard probing.probe(nonce)?.target == peer, let index = table.index(of: peer)
+        else { return }
+        statistics.streamAcks += 1
+        table.update(index) { $0.lastSeen = now }
+        completeProbe(nonce, isHealthy: healthy)
+    }
+
+    // State sync reconciles two nodes' member tables in three steps: send a digest of each hash
+    // bucket of the table, list the members of the buckets that differ, then exchange updates for
+    // the members that differ. Equal tables never start a sync, because every ping carries a digest
+    // of the entire table.
+
+    mutating func startSync(with peer: NodeID, into effects: inout [GossipEffect]) {
+        statistics.syncs += 1
+        stream(.compare(digests: bucketDigests), to: peer, into: &effects)
+    }
+
+    private var bucketDigests: [UInt64] {
+        var digests = [UInt64](repeating: 0, count: GossipStreamMessage.buckets)
+        for peer in table.peers { digests[Self.bucket(of: peer.id)] &+= peer.digest }
+        return digests
+    }
+
+    private static func bucket(of id: NodeID) -> Int { Int((id.high ^ id.low) & 63) }
+
+    private mutating func compare(
+        _ digests: [UInt64], with peer: NodeID, into effects: inout [GossipEffect]
+    ) {
+        var buckets: UInt64 = 0
+        for (bucket, digest) in bucketDigests.enumerated() where digest != digests[bucket] {
+            buckets |= 1 << UInt64(bucket)
+        }
+        guard buckets != 0 else { return }
+        let entries = table.peers.filter { buckets >> UInt64(Self.bucket(of: $0.id)) & 1 == 1 }
+            .map { GossipStreamMessage.Entry(id: $0.id, fingerprint: $0.fingerprint) }
+        stream(.differ(buckets: buckets, entries: entries), to: peer, into: &effects)
+    }
+
+    /// Compares the peer's entries with the local table, sends updates for members that differ, and
+    /// requests the peer's. Both lists are sorted by id; an unsorted list from the peer is
+    /// tolerated.
+    private mutating func handleDiffer(
+        _ buckets: UInt64, _ entries: [GossipStreamMessage.Entry], of peer: NodeID, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        var toSend: [NodeID] = []
+        var wanted: [NodeID] = []
+        var rest = entries[...]
+        for mine in table.peers where buckets >> UInt64(Self.bucket(of: mine.id)) & 1 == 1 {
+            while let theirs = rest.first, theirs.id < mine.id {
+                wanted.append(theirs.id)
+                rest.removeFirst()
+            }
+            let isShared = rest.first?.id == mine.id
+            if isShared, rest.removeFirst().fingerprint == mine.fingerprint { continue }
+            if isShared { wanted.append(mine.id) }
+            if shouldSync(mine, now: now) { toSend.append(mine.id) }
+        }
+        wanted += rest.map(\.id)
+        guard !toSend.isEmpty || !wanted.isEmpty else { return }
+        send(updatesFor: toSend, wanted: wanted, to: peer, into: &effects)
+    }
+
+    private mutating func handleUpdates(
+        _ updates: [MembershipUpdate], _ wanted: [NodeID], from peer: NodeID, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        let origin = PacketOrigin(
+            id: peer, address: table[peer]?.address ?? localMember.address, size: 0)
+        for update in updates {
+            apply(update, from: origin, isFromSync: true, now: now, into: &effects)
+        }
+        guard !wanted.isEmpty else { return }
+        send(updatesFor: wanted, wanted: [], to: peer, into: &effects)
+    }
+
+    /// Sends as many updates as fit into one message. The next sync picks up the rest.
+    private mutating func send(
+        updatesFor ids: [NodeID], wanted: [NodeID], to peer: NodeID,
+        into effects: inout [GossipEffect]
+    ) {
+        var updates: [MembershipUpdate] = []
+        var bytes = 16 * wanted.count
+        for id in ids where bytes < GossipStreamMessage.maxSize {
+            guard let update = table[id]?.makeUpdate(withMetadata: true), update.state.bootEpoch > 0
+            else { continue }
+            updates.append(update)
+            bytes += update.maxEncodedSize
+        }
+        statistics.syncedUpdates += updates.count
+        stream(.updates(updates, wanted: wanted), to: peer, into: &effects)
+    }
+}
+
+extension MembershipUpdate {
+    /// An upper bound on the encoded size, in bytes.
+    fileprivate var maxEncodedSize: Int {
+        64 + name.utf8.count + address.host.utf8.count + 16 * accusers.count
+            + (versionedMetadata == nil ? 0 : GossipLimit.maxMetadataSize)
+    }
+}
+
+/// Detection of two processes that use the same node id (rule S1).
+///
+/// A starting node pings the address at which peers list its id. A reply echoes the random nonce
+/// and so proves that a duplicate is running, and the newcomer stops. Without a reply, the entry
+/// belongs to a previous boot. Both processes log a conflict. The other members ignore the newcomer
+/// while they are connected to the first process, which therefore continues undisturbed.
+///
+/// An established node may be replaced while it is unreachable or paused. When it returns, it pings
+/// its replacement in the same way and stops if the replacement replies.
+extension Membership {
+    /// How long a node counts as a newcomer after its first contact with the cluster. A newcomer
+    /// stops if it finds an established process with the same node id.
+    private static var probation: Duration { .seconds(10) }
+
+    /// Returns whether this node joined so recently that it must yield to an established process
+    /// with the same node id. A node that has seeds or other topology members but has reached none
+    /// of them stays a newcomer, however long it runs.
+    private func isNewcomer(now: Instant) -> Bool {
+        let isStandalone = seeds.isEmpty && pinned.allSatisfy { $0 == id }
+        guard let probationStart = firstContact ?? (isStandalone ? startTime : nil) else {
+            return true
+        }
+        return now < probationStart + Self.probation
+    }
+
+    private func duplicateNodeReply(_ nonce: UInt64, now: Instant) -> GossipMessage {
+        .duplicateNode(
+            nonce: nonce, established: !isNewcomer(now: now), firstBootEpoch: firstBootEpoch)
+    }
+
+    /// Pings an address at which another process may be using this node's id, at most once per
+    /// second.
+    mutating func challenge(
+        _ address: Address, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        guard address != localMember.address, !hasLeft,
+            lastChallenge.map({ $0.at + .seconds(1) <= now }) ?? true
+        else { return }
+        let nonce = random.next()
+        lastChallenge = (nonce, now)
+        let ping = pingMessage(nonce, id)
+        sendBody(
+            bareBody(ping), ping, to: address, limit: configuration.maxPacketSize, into: &effects)
+    }
+
+    /// Handles a datagram that carries this node's own id. It may be this node's own pull (a seed
+    /// points at the node itself), a delayed datagram from a previous boot, or a datagram from a
+    /// duplicate process.
+    private mutating func receiveFromSelf(
+        _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        if case .pull(let nonce, _) = datagram.message, let pull = pulls.take(nonce) {
+            if let seed = pull.seed { seeds.markReplied(seed, by: id) }
+            return
+        }
+        guard !hasLeft,
+            datagram.sender.bootEpoch != localMember.state.bootEpoch
+                || origin.address != localMember.address
+        else { return }
+        switch datagram.message {
+        case .ping(let nonce, id, _)
+        where nonce == lastChallenge?.nonce && datagram.sender == identity:
+            // The node has challenged itself: it advertises a host name, and now has the IP address
+            // to which another member's name still resolves.
+            return
+        case .ping(let nonce, id, _), .pull(let nonce, _):
+            effects.append(.rejected(.duplicateID(id, address: origin.address)))
+            let reply = duplicateNodeReply(nonce, now: now)
+            sendBody(bareBody(reply), reply, to: origin.address, limit: origin.size, into: &effects)
+            refuse(datagram.sender.bootEpoch, into: &effects)
+        case .duplicateNode(let nonce, let isEstablished, let theirFirstBootEpoch):
+            guard lastChallenge?.nonce == nonce || pulls.take(nonce) != nil else { return }
+            (lastChallenge, replacement) = (nil, nil)
+            effects.append(.rejected(.duplicateID(id, address: origin.address)))
+            let theirs = datagram.sender.bootEpoch
+            // Decide which of two processes with the same node id must stop. A newcomer (recently
+            // joined) always yields to an established process. Between two newcomers the earlier
+            // start wins; between two established processes the higher boot epoch wins.
+            let mustYield =
+                isNewcomer(now: now)
+                ? isEstablished || theirFirstBootEpoch < firstBootEpoch
+                : isEstablished && theirs > localMember.state.bootEpoch
+            if mustYield {
+                effects.append(.displaced(by: origin.address))
+            } else if !isEstablished {
+                refuse(theirs, into: &effects)
+            }
+            return
+        default: break
+        }
+        if isNewcomer(now: now) { challenge(origin.address, now: now, into: &effects) }
+    }
+
+    /// Handles an update that lists this node under a higher boot epoch. If this node is no longer
+    /// a newcomer and the update shows a live process at another address, that process gets time to
+    /// reply to a ping and so prove that it has replaced this node. Otherwise this node requests a
+    /// still higher boot epoch.
+    private mutating func handleHigherBootEpoch(
+        _ update: MembershipUpdate, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        let known = update.state.bootEpoch
+        guard !isNewcomer(now: now), update.state.liveness.isLive,
+            update.address != localMember.address
+        else { return effects.append(.bootEpochBehind(known: known)) }
+        guard let lastChallenge else { return }
+        replacement = (
+            max(known, replacement?.bootEpoch ?? 0),
+            replacement?.due ?? lastChallenge.at + max(.seconds(1), configuration.probeTimeout)
+        )
+    }
+
+    /// Requests a higher boot epoch if another process that peers list under this node's id did not
+    /// reply to a ping in time.
+    private mutating func handleReplacementTimeout(now: Instant, into effects: inout [GossipEffect])
+    {
+        guard let replacement, replacement.due <= now else { return }
+        self.replacement = nil
+        guard replacement.bootEpoch >= localMember.state.bootEpoch else { return }
+        effects.append(.bootEpochBehind(known: replacement.bootEpoch))
+    }
+
+    private mutating func refuse(_ bootEpoch: UInt64, into effects: inout [GossipEffect]) {
+        guard bootEpoch <= maxBootEpoch else { return }
+        refusedBootEpoch = max(refusedBootEpoch, bootEpoch)
+        supersedeDuplicate(into: &effects)
+    }
+
+    /// Requests a boot epoch above that of a refused duplicate, if a peer has taken the duplicate
+    /// for a restart of this node. Only a higher boot epoch switches that peer back. The duplicate
+    /// may have answered it in this node's name, so the caller recovers as after a loss of data.
+    private func supersedeDuplicate(into effects: inout [GossipEffect]) {
+        guard listedBootEpoch > localMember.state.bootEpoch, listedBootEpoch <= refusedBootEpoch
+        else { return }
+        effects.append(.bootEpochBehind(known: refusedBootEpoch))
+    }
+}
+
+/// The other members' side.
+extension Membership {
+    /// Returns the boot epoch of a member that is alive and has an open stream; otherwise nil.
+    package func connectedBootEpoch(of id: NodeID) -> UInt64? {
+        guard links.contains(id), let state = table[id]?.state, state.liveness == .alive,
+            state.bootEpoch > 0
+        else { return nil }
+        return state.bootEpoch
+    }
+
+    /// Whether a process claims the id of a member that is still connected at another address. If
+    /// that member has in fact stopped, the claim succeeds once it is disconnected or suspected.
+    package func isDuplicate(_ process: MemberIdentity, at address: Address) -> Bool {
+        guard let known = connectedBootEpoch(of: process.id) else { return false }
+        return process.bootEpoch > known && table[process.id]?.address != address
+    }
+
+    /// Reports that the caller has accepted a connection from a member. If it is from a new boot at
+    /// another address, this node follows that boot and tells the others.
+    package mutating func connected(
+        by process: MemberIdentity, at address: Address, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard hasStarted, let known = table[process.id], known.address != address,
+            known.state.bootEpoch < process.bootEpoch,
+            address.host.utf8.count <= GossipLimit.maxHostLength
+        else { return }
+        let update = MembershipUpdate(
+            id: process.id, name: known.name, address: address,
+            state: MemberState(bootEpoch: process.bootEpoch, incarnation: 0, liveness: .alive))
+        let origin = PacketOrigin(id: process.id, address: address, size: 0)
+        apply(update, from: origin, isFromSync: false, now: now, into: &effects)
+        schedule(now: now)
+    }
+}
+
+/// The sender, source address and size of a received datagram. The size limits any reply to an
+/// unverified source.
+struct PacketOrigin {
+    let id: NodeID
+    let address: Address
+    let size: Int
+}
+
+/// A count-prefixed list of encoded items that must fit into the remaining space of a datagram.
+struct PacketSection {
+    private(set) var bytes: [UInt8] = []
+    private var count: UInt8 = 0
+    let capacity: Int
+
+    init(capacity: Int) { self.capacity = capacity }
+
+    var isEmpty: Bool { count == 0 }
+
+    /// Whether even the smallest possible item would no longer fit.
+    var isFull: Bool { capacity - bytes.count < 36 || count == .max }
+
+    /// Appends an item. Returns false, and appends nothing, if the item does not fit.
+    @discardableResult
+    mutating func add(_ encode: (inout ByteWriter) -> Void) -> Bool {
+        guard count < .max, bytes.count < capacity else { return false }
+        var item = ByteWriter(capacity: 128)
+        encode(&item)
+        guard bytes.count + item.bytes.count <= capacity else { return false }
+        bytes.append(contentsOf: item.bytes)
+        count += 1
+        return true
+    }
+
+    func write(into writer: inout ByteWriter) {
+        writer.write(count)
+        writer.write(raw: bytes)
     }
 }

@@ -91,8 +91,8 @@ package struct CoordinatedGrep {
     private(set) var isStopping = false
     private(set) var isDone = false
 
-    static let batchBytes = 512 << 10
-    let maxBatchDocuments: Int
+    private static let batchBytes = 512 << 10
+    private let maxBatchDocuments: Int
     var batchLimit: BatchLimit
     /// When the client last received a batch.
     var lastReply: Instant
@@ -349,5 +349,177 @@ extension GrepSummary {
         } else {
             nodeStats.append(NodeSearchStats(node: owner, name: "", stats: work))
         }
+    }
+}
+
+/// Hedged searches. When a replica is slow, other replicas search the same partitions; the side
+/// that produces a result first continues and the other is cancelled (rule G2).
+///
+/// Hits are merged in key order, so the merge waits for the slow search's next hit. No hit from the
+/// hedged searches therefore reaches the client until one side has won.
+extension CoordinatedGrep {
+    /// The slow searches that have not been hedged yet.
+    func slowSources(minDelay: Duration, now: Instant) -> [ReplicaSearch] {
+        sources.filter { isSlow($0, minDelay: minDelay, now: now) && !$0.wasHedged }
+    }
+
+    /// Whether the search has waited for a batch for at least `minDelay` and three times as long as
+    /// the slowest reply from another replica.
+    func isSlow(_ source: ReplicaSearch, minDelay: Duration, now: Instant) -> Bool {
+        source.isWaiting && source.hedgeOf == nil && !source.isDeferred
+            && source.requestedAt + hedgeDelay(for: source, minDelay: minDelay) <= now
+    }
+
+    /// Whether other replicas may replace a slow search. A search on all owners skips at most one
+    /// owner, because a single remaining owner could lack an acknowledged key.
+    func mayHedge(_ source: ReplicaSearch) -> Bool {
+        !query.options.searchesAllOwners
+            || !sources.contains { $0.wasHedged && $0.owner != source.owner }
+    }
+
+    /// The earliest time at which a waiting search becomes slow.
+    func nextHedgeTime(minDelay: Duration) -> Instant? {
+        sources.filter { $0.isWaiting && $0.hedgeOf == nil && !$0.isDeferred && !$0.wasHedged }
+            .map { $0.requestedAt + hedgeDelay(for: $0, minDelay: minDelay) }.min()
+    }
+
+    private func hedgeDelay(for source: ReplicaSearch, minDelay: Duration) -> Duration {
+        let others = sources.filter { $0.owner != source.owner }.map(\.maxLatency).max()
+        return max(minDelay, (others ?? .zero) * 3)
+    }
+
+    mutating func markHedged(_ search: UInt64) {
+        if let index = source(of: search) { sources[index].wasHedged = true }
+    }
+
+    /// Decides the race between a slow search and its hedges (duplicates on other replicas) after a
+    /// batch from the search at `index`. Returns the searches that lost and whether the hedges won.
+    mutating func resolveHedge(_ index: Int, _ batch: GrepBatchMessage) -> (
+        lost: [ReplicaSearch], won: Bool
+    ) {
+        let source = sources[index]
+        let hasResult = !batch.hits.isEmpty || batch.state.isFinal
+        guard let slow = source.hedgeOf else {
+            // Skipped partitions are reassigned, so the hedges would search them a second time.
+            let hasWon = hasResult || !batch.skipped.isEmpty
+            return (hasWon ? dropHedges(of: source.search) : [], false)
+        }
+        let isComplete =
+            batch.skipped.isEmpty && !batch.isBudgetExhausted
+            && (batch.state == .inProgress || batch.state == .complete)
+        guard isComplete else { return (dropHedges(of: slow), false) }
+        if hasResult { sources[index].hasResult = true }
+        guard sources.allSatisfy({ $0.hedgeOf != slow || $0.hasResult }),
+            let loser = self.source(of: slow)
+        else { return ([], false) }
+        promoteHedges(of: slow)
+        let lost = sources[loser]
+        abandon(loser)
+        return ([lost], true)
+    }
+
+    /// Turns the hedges of an ended search into regular searches. Returns false if it had none.
+    @discardableResult
+    mutating func promoteHedges(of search: UInt64) -> Bool {
+        var hasHedges = false
+        for index in sources.indices where sources[index].hedgeOf == search {
+            sources[index].hedgeOf = nil
+            hasHedges = true
+        }
+        return hasHedges
+    }
+
+    /// Ends the hedges of a search after they lost or failed, and discards their hits. Returns
+    /// those that must be cancelled.
+    mutating func dropHedges(of search: UInt64) -> [ReplicaSearch] {
+        var dropped: [ReplicaSearch] = []
+        for index in sources.indices where sources[index].hedgeOf == search {
+            if !sources[index].isFinished { dropped.append(sources[index]) }
+            end(index)
+            merger.discardBuffered(index)
+            sources[index].hedgeOf = nil
+            sources[index].partitions = PartitionSet()
+        }
+        return dropped
+    }
+}
+
+/// Quorums of a grep's searches (rule G5).
+///
+/// Every search at QUORUM starts after the last key merged. The searches that have not failed
+/// therefore all cover the remaining keys, and a partition has its quorum if enough distinct owners
+/// were assigned it since its owners last changed.
+extension CoordinatedGrep {
+    /// The owners that count towards the quorum of a partition, apart from the search `ignored`.
+    func voters(of partition: Partition, in topology: Topology, ignoring ignored: UInt64?)
+        -> [NodeID]
+    {
+        var voters: [NodeID] = []
+        for index in sources.indices
+        where sources[index].search != ignored && sources[index].counts(for: partition, topology)
+            && !voters.contains(sources[index].owner)
+        {
+            voters.append(sources[index].owner)
+        }
+        return voters
+    }
+
+    /// Ends a search that failed or lost to its hedges. At QUORUM it no longer counts, and the
+    /// search that replaces it finds its buffered hits again.
+    mutating func abandon(_ index: Int) {
+        end(index)
+        guard isAtQuorum else { return }
+        merger.discardBuffered(index)
+        sources[index].partitions = PartitionSet()
+    }
+
+    /// Moves up to one batch of merged hits into the empty window. A hit is confirmed already if a
+    /// quorum found the same version.
+    mutating func fillWindow(in topology: Topology, quorum: (Partition) -> Int) {
+        var hits = HitList()
+        var isConfirmed: [Bool] = []
+        var voters: [NodeID] = []
+        while !isFull(hits), hits.count < GrepQuery.maxKeyVersions, merger.moveNext(to: &hits) {
+            let partition = hits.partition(at: hits.count - 1)
+            voters.removeAll(keepingCapacity: true)
+            for index in merger.lastSources
+            where sources[index].counts(for: partition, topology)
+                && !voters.contains(sources[index].owner)
+            {
+                voters.append(sources[index].owner)
+            }
+            isConfirmed.append(voters.count >= quorum(partition))
+        }
+        window = ConfirmationWindow(hits, isConfirmed: isConfirmed)
+    }
+
+    /// Returns the grep that confirms these hits of the grep `id`. It has no limits of its own.
+    func confirmation(of hits: [GrepQuery.KeyVersion], for id: UInt64, now: Instant)
+        -> CoordinatedGrep
+    {
+        var query = query(about: PartitionSet())
+        (query.limit, query.maxBytes, query.maxReplyBytes) = (nil, nil, nil)
+        var confirmation = CoordinatedGrep(
+            query: query, start: start, session: session, deadline: deadline,
+            batchDocuments: maxBatchDocuments, now: now)
+        confirmation.batchLimit = batchLimit
+        confirmation.confirming = (id, hits)
+        return confirmation
+    }
+
+    /// Applies results that were taken from the confirmation of the window.
+    mutating func apply(_ results: HitList, of confirmation: CoordinatedGrep) {
+        guard !confirmation.isStopping else { return stop() }
+        window.apply(
+            results, in: query.order, isFinal: confirmation.isDone, missing: confirmation.missing)
+        for reason in confirmation.summary.reasons { markMissing(confirmation.missing, reason) }
+    }
+}
+
+extension CoordinatedGrep.ReplicaSearch {
+    /// Whether the search counts towards the quorum of a partition with its present owners.
+    fileprivate func counts(for partition: Partition, _ topology: Topology) -> Bool {
+        partitions.contains(partition) && !isDeferred && hedgeOf == nil
+            && epoch >= topology.changedAt(partition)
     }
 }

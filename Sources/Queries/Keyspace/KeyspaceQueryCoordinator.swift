@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineGossip
 package import GrepvineReplication
 package import GrepvineStorage
 
@@ -90,9 +91,9 @@ package struct KeyspaceQueryCoordinator {
     package var pending: [UInt64: Query] = [:]
     package var statistics: [UInt64: PendingStatistics] = [:]
     /// The unfinished shares of `statistics`, by the ID of their current step.
-    var statisticsShares: [UInt64: StatisticsShare] = [:]
+    private var statisticsShares: [UInt64: StatisticsShare] = [:]
     /// Until when SCAN covers each partition whose owners changed while this node was its master.
-    var formerMasterUntil: [Partition: Instant] = [:]
+    private var formerMasterUntil: [Partition: Instant] = [:]
 
     package init() {}
 }
@@ -101,7 +102,7 @@ package struct KeyspaceQueryCoordinator {
 extension KeyspaceQueryCoordinator {
     /// Chooses the owner to query for a partition: this node if possible, otherwise the first
     /// reachable owner not yet ruled out.
-    func chooseOwner(
+    private func chooseOwner(
         for partition: Partition, _ attempt: RetryState, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> NodeID? {
@@ -114,7 +115,7 @@ extension KeyspaceQueryCoordinator {
         }
     }
 
-    func canServe(
+    private func canServe(
         for partition: Partition, allowsStale: Bool, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> Bool {
@@ -128,7 +129,7 @@ extension KeyspaceQueryCoordinator {
     /// combine the results.
     ///
     /// - Parameter orMoved: Whether to include a partition of which it was recently the master.
-    func isInScope(
+    private func isInScope(
         _ partition: Partition, orMoved: Bool = false, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> Bool {
@@ -167,7 +168,7 @@ extension KeyspaceQueryCoordinator {
         wait(for: query, id, &context, replica)
     }
 
-    func sendQuery(
+    private func sendQuery(
         _ peer: NodeID, _ keysQuery: KeyspaceQueryMessage.Query, for query: inout Query,
         _ id: UInt64,
         _ context: inout NodeContext
@@ -296,7 +297,7 @@ extension KeyspaceQueryCoordinator {
         Partition.all.dropFirst(number).first { isInScope($0, of: scanRequest, context, replica) }
     }
 
-    func isInScope(
+    private func isInScope(
         _ partition: Partition, of scanRequest: ScanRequest, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> Bool {
@@ -443,5 +444,615 @@ extension KeyspaceQueryCoordinator {
             }
         }
         context.effects.append(.keys(page, query.request))
+    }
+}
+
+/// The owner's side of DBSIZE, SCAN and the statistics of a prefix.
+extension KeyspaceQueryCoordinator {
+    /// Answers a peer's query, which was sent in `epoch`. A node that is behind the peer declines,
+    /// because the partitions may have moved away from it.
+    package mutating func onKeys(
+        _ message: KeyspaceQueryMessage, _ id: UInt64, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        let result = serve(message, epoch: epoch, &context, replica)
+        _ = context.send(result, id, to: peer)
+    }
+
+    /// Returns the result of a query, or `rejected` if this node cannot serve all its partitions.
+    func serve(
+        _ message: KeyspaceQueryMessage, epoch: UInt64, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> KeyspaceQueryResult {
+        let isServed =
+            (epoch <= context.epoch || message.query.partitions.isEmpty)
+            && message.query.partitions.allSatisfy {
+                message.isForQuorum
+                    ? context.admits(epoch: epoch, for: $0)
+                        && canVote(on: $0, allowsStale: message.allowsStale, context, replica)
+                    : canServe(for: $0, allowsStale: message.allowsStale, context, replica)
+            }
+        return isServed ? answer(message.query, &context, replica) : .rejected
+    }
+
+    func answer(
+        _ query: KeyspaceQueryMessage.Query, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> KeyspaceQueryResult {
+        switch query {
+        case .count(let partitions):
+            return KeyspaceQueryResult(count: liveKeys(in: partitions, replica))
+        case .page(let cursor, let limit, let kind):
+            var page = LocalKeyPage(limit: Int(limit), kind: kind, at: context.now.wall)
+            // The peer chooses the owner for the next partition itself.
+            let next = Partition.all.dropFirst(Int(KeyHash(bits: cursor).partition.number) + 1)
+            let resume =
+                page.scan(from: cursor, of: replica.store) ?? next.first.map(ScanCursor.start)
+            context.metrics.listedRecords += UInt64(page.visited)
+            return KeyspaceQueryResult(keys: page.keys, cursor: resume ?? 0)
+        case .prefixed(let cursor, let limit, let kind, let prefixes, let partitions):
+            guard let last = partitions.elements.last else { return KeyspaceQueryResult() }
+            var page = LocalKeyPage(
+                limit: Int(limit), kind: kind, prefixes: prefixes, at: context.now.wall)
+            let resume = page.fill(
+                from: cursor, through: last, of: replica.store, where: partitions.contains)
+            context.metrics.listedRecords += UInt64(page.visited)
+            return KeyspaceQueryResult(keys: page.keys, cursor: resume ?? 0)
+        case .totals(_, let query, let partitions) where partitions.isEmpty:
+            var result = KeyspaceQueryResult()
+            result.ranking = context.hotKeys.ranking(for: query, at: context.now.instant)
+            return result
+        case .totals(let cursor, let query, let partitions):
+            var totals = LocalKeyTotals(query, at: context.now.wall)
+            let resume = totals.count(partitions, from: cursor, in: replica.store)
+            context.metrics.listedRecords += UInt64(totals.visited)
+            let stale = partitions.elements.count { replica.state(of: $0, context) != .inSync }
+            var result = KeyspaceQueryResult(count: UInt64(stale), cursor: resume ?? 0)
+            (result.totals, result.ranking) = (totals.types, totals.ranking())
+            return result
+        }
+    }
+}
+
+/// DBSIZE and SCAN while partitions move.
+extension KeyspaceQueryCoordinator {
+    /// How long SCAN in cluster mode still covers a partition after its master has changed. A
+    /// client may have passed that partition on the new master already, or not know that node.
+    private static let formerMasterRetention = Duration.seconds(600)
+
+    func bootEpoch(of node: NodeID, _ context: borrowing NodeContext) -> UInt64? {
+        node == context.id ? context.bootEpoch : context.gossip.member(node)?.bootEpoch
+    }
+
+    /// Notes the changing partitions of which this node is the master. Must be called before the
+    /// node adopts the topology that changes them.
+    package mutating func recordMasters(
+        of changed: PartitionSet, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard context.configuration.respMode == .cluster else { return }
+        for partition in changed.elements where context.master(of: partition, replica) == context.id
+        {
+            formerMasterUntil[partition] = context.now.instant + Self.formerMasterRetention
+        }
+    }
+
+    /// Restarts a query that an owner has declined in `epoch`. The owner is ruled out unless it was
+    /// in another epoch than the query.
+    private mutating func handleRejection(
+        of id: UInt64, by peer: NodeID, epoch: UInt64, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard var query = pending[id], query.awaitedEpoch == nil else { return }
+        if epoch != query.epoch { query.attempt.epochMismatches += 1 }
+        if epoch == query.epoch
+            || query.attempt.epochMismatches > FailedSearchAttempts.maxEpochMismatches
+        {
+            query.attempt.stale.insert(peer)
+        } else if epoch > context.epoch {
+            query.awaitedEpoch = epoch
+            pending[id] = query
+            return
+        } else if epoch < query.epoch {
+            context.sendTopology(to: peer)
+        }
+        retry(id, query, &context, replica)
+    }
+
+    /// Restarts the queries that have waited for the topology that the node has just adopted.
+    package mutating func reroute(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        for id in pending.keys.sorted() {
+            guard let query = pending[id], query.awaitedEpoch ?? .max <= context.epoch else {
+                continue
+            }
+            retry(id, query, &context, replica)
+        }
+    }
+}
+
+/// A page of keys that a read quorum of each partition lists (rule C8). It consists of whole
+/// partitions, because each owner has its own order within a partition.
+struct QuorumPage {
+    let first: Partition
+    /// The last partition that no owner has left for the next page.
+    private(set) var last: Partition
+    /// The owners that have listed only a part of `first`, with the hashes at which they resume.
+    var unfinished: [NodeID: UInt64] = [:]
+    private var keys: Set<Key> = []
+
+    init(from first: Partition, isSinglePartition: Bool) {
+        self.first = first
+        last = isSinglePartition ? first : Partition(number: UInt16(Partition.count - 1))
+    }
+
+    /// The keys that any owner has listed, without those of later pages.
+    var sortedKeys: [Key] { keys.filter { Partition(of: $0) <= last }.sorted() }
+
+    mutating func add(_ result: KeyspaceQueryResult, from owner: NodeID) {
+        keys.formUnion(result.keys)
+        guard result.cursor != 0 else { return }
+        let next = KeyHash(bits: result.cursor).partition
+        if next <= first { unfinished[owner] = result.cursor }
+        last = next <= first ? first : min(last, Partition(number: next.number - 1))
+    }
+}
+
+/// The listings of transactions and FLUSHDB (docs/design/deletion.md).
+extension KeyspaceQueryCoordinator {
+    /// Replies with a page of the selected keys that includes every key acknowledged at QUORUM. It
+    /// can also contain deleted keys, and keys that only share one of the prefixes.
+    ///
+    /// - Parameter cursor: 0, or the cursor of the previous page.
+    package mutating func listAtQuorum(
+        _ selection: KeySelection, prefixes: KeyPrefixes?, from cursor: UInt64,
+        _ request: RequestID,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let scan = ScanRequest(
+            cursor: cursor, limit: LocalKeyPage.maxKeys, kind: nil, prefixes: prefixes,
+            coversMoved: false, isSinglePartition: false, isAtQuorum: true,
+            coversAllMasters: selection.pattern == nil)
+        let attempt = RetryState(deadline: context.operationDeadline)
+        self.scan(scan, request, attempt, &context, replica)
+    }
+
+    /// Whether this node's keys count towards a quorum. Their expiry depends on the cluster time.
+    ///
+    /// - Parameter allowsStale: Whether it may have missed writes, and so may list deleted keys.
+    private func canVote(
+        on partition: Partition, allowsStale: Bool, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        guard context.isOwner(of: partition), context.isSoleOwner || context.time.isKnown else {
+            return false
+        }
+        guard replica.partitions.countsForQuorum(partition),
+            !replica.promises.hasProvisionalKeys(in: partition)
+        else { return false }
+        return allowsStale || !replica.state(of: partition, context).hasMissedWrites
+    }
+
+    /// Starts a page. This node lists its share first, which shows how many partitions make a page.
+    private mutating func listAtQuorum(
+        from first: Partition, _ query: Query, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard let scan = query.scanRequest else { return }
+        var query = query
+        var page = QuorumPage(from: first, isSinglePartition: scan.isSinglePartition)
+        var shares: [NodeID: [Partition]] = [:]
+        for partition in Partition.all[Int(first.number)...Int(page.last.number)]
+        where isInScope(partition, of: scan, context, replica) {
+            guard let owners = chooseQuorum(of: partition, query.attempt, context, replica) else {
+                return handleMissingQuorum(of: partition, query, &context, replica)
+            }
+            for owner in owners { shares[owner, default: []].append(partition) }
+        }
+        let start = ScanCursor.start(of: first)
+        if let own = shares.removeValue(forKey: context.id) {
+            page.add(answer(scan.query(own, from: start), &context, replica), from: context.id)
+            while let cursor = page.unfinished.removeValue(forKey: context.id) {
+                let rest = answer(scan.query([first], from: cursor), &context, replica)
+                page.add(rest, from: context.id)
+            }
+        }
+        query.quorumPage = page
+        let id = context.nextID()
+        for (owner, share) in shares.sorted(by: { $0.key < $1.key }) where share[0] <= page.last {
+            let message = scan.query(share.filter { $0 <= page.last }, from: start)
+            sendQuery(owner, message, for: &query, id, &context)
+        }
+        wait(for: query, id, &context, replica)
+    }
+
+    /// Repeats a page with more owners or fewer partitions, or fails it if neither is possible.
+    private mutating func handleMissingQuorum(
+        of partition: Partition, _ query: Query, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard var scanRequest = query.scanRequest else { return }
+        var attempt = query.attempt
+        if attempt.relax() { return scan(scanRequest, query.request, attempt, &context, replica) }
+        // An owner declines its whole share if one partition is recovering. After a removal, that
+        // can apply to all owners although every partition has a quorum.
+        if !attempt.stale.isEmpty, !scanRequest.isSinglePartition {
+            scanRequest.isSinglePartition = true
+            attempt = RetryState(deadline: attempt.deadline)
+            return scan(scanRequest, query.request, attempt, &context, replica)
+        }
+        let cause = "too few replicas of partition \(partition) can list its keys"
+        let failure = Failure(.unavailable, cause: cause, outcome: .notApplied)
+        context.reply(.failure(failure), to: query.request)
+    }
+
+    /// Returns a read quorum of the partition, with this node if possible; nil if none is left.
+    private func chooseQuorum(
+        of partition: Partition, _ attempt: RetryState, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> [NodeID]? {
+        let isVoter = canVote(on: partition, allowsStale: attempt.allowsStale, context, replica)
+        var owners = isVoter ? [context.id] : []
+        let needed =
+            context.configuration.plantedBugs.contains(.singleOwnerListings)
+            ? 1 : context.repliesNeeded(at: .quorum, for: partition)
+        for owner in context.topology?.owners(of: partition) ?? []
+        where owners.count < needed && owner != context.id && context.isReachable(owner) {
+            if attempt.stale.contains(owner) || attempt.unresponsive.contains(owner) { continue }
+            owners.append(owner)
+        }
+        return owners.count < needed ? nil : owners
+    }
+
+    /// Adds an owner's keys to the page. Once all owners have replied, asks those that have not
+    /// finished the first partition for more.
+    private mutating func handleQuorumReply(
+        _ result: KeyspaceQueryResult, from peer: NodeID, to query: Query, _ id: UInt64,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        var query = query
+        pending[id] = nil
+        query.quorumPage?.add(result, from: peer)
+        guard query.waiting.isEmpty, let page = query.quorumPage, let scan = query.scanRequest
+        else {
+            pending[id] = query
+            return
+        }
+        guard page.unfinished.isEmpty || context.admits(epoch: query.epoch, for: page.first) else {
+            return retry(id, query, &context, replica)
+        }
+        query.quorumPage?.unfinished = [:]
+        let next = context.nextID()
+        for (owner, cursor) in page.unfinished.sorted(by: { $0.key < $1.key }) {
+            sendQuery(owner, scan.query([page.first], from: cursor), for: &query, next, &context)
+        }
+        wait(for: query, next, &context, replica)
+    }
+}
+
+extension KeyspaceQueryCoordinator.ScanRequest {
+    fileprivate func query(_ partitions: [Partition], from hash: UInt64)
+        -> KeyspaceQueryMessage.Query
+    {
+        .prefixed(
+            cursor: hash, limit: UInt32(limit), kind: kind, prefixes, PartitionSet(partitions))
+    }
+}
+
+/// Pages of a SCAN that is restricted to prefixes (docs/design/grep.md).
+///
+/// Such a page may span all partitions, so their owners list them in parallel. This node fills its
+/// share first, which shows how many partitions make a page, and asks the other owners for the
+/// partitions in between. The page ends at the first key that any of them has left out.
+extension KeyspaceQueryCoordinator {
+    /// Fills the query's page from the hash `start`, whose partition is listed by `source`.
+    private func listByPrefix(
+        _ prefixes: KeyPrefixes, from start: UInt64, on source: NodeID, for query: inout Query,
+        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let request = query.scanRequest else { return }
+        let (first, attempt) = (KeyHash(bits: start).partition, query.attempt)
+        let isWithinPartition = start != ScanCursor.start(of: first)
+        let end =
+            request.isSinglePartition || isWithinPartition ? Int(first.number) + 1 : Partition.count
+        let range = Partition.all[Int(first.number)..<end]
+        query.partition = range.last
+        var page = LocalKeyPage(
+            limit: request.limit, kind: request.kind, prefixes: prefixes, at: context.now.wall)
+        var local = PartitionSet()
+        if source == context.id || range.count > 1, let last = range.last {
+            let resume = page.fill(from: start, through: last, of: replica.store) { partition in
+                let isLocal =
+                    partition == first
+                    ? source == context.id
+                    : isInScope(partition, orMoved: request.coversMoved, context, replica)
+                        && canServe(
+                            for: partition, allowsStale: attempt.allowsStale, context, replica)
+                if isLocal { local.insert(partition) }
+                return isLocal
+            }
+            query.page.keys = page.keys
+            if let resume { query.endPage(at: resume, of: context.id) }
+            context.metrics.listedRecords += UInt64(page.visited)
+        }
+        // If one local partition fills the page, the first partition probably does too.
+        if query.end != nil, local.count == 1, source != context.id {
+            (query.page.keys, query.end, query.partition) = ([], nil, first)
+        }
+        var assignments = assignRemaining(after: first, except: local, &query, context, replica)
+        if source != context.id { assignments[source, default: PartitionSet()].insert(first) }
+        if !assignments.isEmpty, !query.page.keys.isEmpty || assignments.count > 1 {
+            query.needsMerge = true
+        }
+        for (peer, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
+            let message = KeyspaceQueryMessage.Query.prefixed(
+                cursor: start, limit: UInt32(page.limit), kind: request.kind, prefixes, partitions)
+            sendQuery(peer, message, for: &query, id, &context)
+        }
+    }
+
+    /// Chooses owners for the page's partitions that this node has not listed. The page ends at a
+    /// partition without one, so that the next page starts there with a wider choice of owners.
+    private func assignRemaining(
+        after first: Partition, except local: PartitionSet, _ query: inout Query,
+        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> [NodeID: PartitionSet] {
+        let last = query.end.map { KeyHash(bits: $0.hash).partition } ?? query.partition ?? first
+        let coversMoved = query.scanRequest?.coversMoved ?? false
+        var assignments: [NodeID: PartitionSet] = [:]
+        for partition in Partition.all[Int(first.number)...Int(last.number)].dropFirst() {
+            guard !local.contains(partition),
+                isInScope(partition, orMoved: coversMoved, context, replica)
+            else { continue }
+            guard let owner = chooseOwner(for: partition, query.attempt, context, replica) else {
+                query.endPage(at: ScanCursor.start(of: partition), of: context.id)
+                query.needsMerge = true
+                break
+            }
+            assignments[owner, default: PartitionSet()].insert(partition)
+        }
+        return assignments
+    }
+}
+
+extension KeyspaceQueryCoordinator.Query {
+    /// The page's keys in the order of their partitions, without those that later pages return.
+    var mergedKeys: [Key] {
+        let last = KeyHash(bits: end?.hash ?? .max).partition
+        return page.keys.map { (partition: Partition(of: $0), key: $0) }
+            .filter { $0.partition <= last }.sorted { $0.partition < $1.partition }.map(\.key)
+    }
+}
+
+/// A request for the statistics of a prefix that is in progress.
+package struct PendingStatistics {
+    let request: RequestID
+    let query: StatisticsQuery
+    var result = PrefixStatistics()
+    /// The partitions that are not in `result` yet.
+    var uncounted: PartitionSet
+}
+
+/// The partitions that one owner counts for a `PendingStatistics`, in steps of bounded work.
+struct StatisticsShare {
+    /// The ID of the `PendingStatistics`.
+    let statistics: UInt64
+    /// The owner; nil while the share waits for the nodes to agree on the topology.
+    var owner: NodeID?
+    /// The partitions that are left; none in a share that asks a node for its hot keys.
+    var partitions: PartitionSet
+    var attempt: KeyspaceQueryCoordinator.RetryState
+    /// The epoch in which the current step began.
+    var epoch: UInt64 = 0
+    /// The key hash, in the owner's order, at which the current step begins.
+    var cursor: UInt64 = 0
+    /// The totals of the partition that `cursor` is within.
+    var partial = PrefixStatistics()
+}
+
+/// Statistics for a prefix. As for DBSIZE, each partition is counted on one owner. A partition
+/// enters the result only when it is finished, so a change of its owner counts no key twice.
+extension KeyspaceQueryCoordinator {
+    /// The maximum number of requests for statistics that a node coordinates at a time. Each takes
+    /// one step in every iteration of the event loop.
+    static let maxConcurrentStatistics = 8
+    private static let topologyDelay = Duration.milliseconds(50)
+
+    package mutating func beginStatistics(
+        _ query: StatisticsQuery, _ request: RequestID, deadline: Duration?,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        if let failure = refusal(of: query) {
+            return context.reply(.failure(failure), to: request)
+        }
+        // An incomplete result must reach the client before its own timeout.
+        let timeout = min(deadline.map { $0 * 0.9 } ?? context.timeouts.grep, .seconds(600))
+        let id = context.nextID()
+        let partitions = query.includesSizes ? PartitionSet(Partition.all) : PartitionSet()
+        statistics[id] = PendingStatistics(request: request, query: query, uncounted: partitions)
+        context.schedule(.keyspaceQuery(id), after: timeout)
+        let attempt = RetryState(deadline: context.now.instant + timeout)
+        for member in context.topology?.members ?? [] where query.limit > 0 {
+            let share = StatisticsShare(
+                statistics: id, owner: member.id, partitions: PartitionSet(), attempt: attempt)
+            beginStep(of: share, &context)
+        }
+        assign(partitions, of: id, attempt, &context, replica)
+    }
+
+    private func refusal(of query: StatisticsQuery) -> Failure? {
+        if let restriction = query.restriction, let limit = restriction.maxConcurrent,
+            statistics.values.count(where: { $0.query.restriction?.user == restriction.user })
+                >= limit
+        {
+            return Failure(
+                .rateLimited,
+                "too many concurrent requests for statistics of user \(restriction.user) on this"
+                    + " node, the limit is \(limit)")
+        }
+        guard statistics.count >= Self.maxConcurrentStatistics else { return nil }
+        return Failure(
+            .overloaded,
+            "too many concurrent requests for statistics on this node, the limit is"
+                + " \(Self.maxConcurrentStatistics)")
+    }
+
+    /// Starts a share on each owner that is chosen for some of the partitions.
+    private mutating func assign(
+        _ partitions: PartitionSet, of id: UInt64, _ attempt: RetryState,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        var assignments: [NodeID: PartitionSet] = [:]
+        var unassigned = PartitionSet()
+        for partition in partitions.elements {
+            if let owner = chooseOwner(for: partition, attempt, context, replica) {
+                assignments[owner, default: PartitionSet()].insert(partition)
+            } else {
+                unassigned.insert(partition)
+            }
+        }
+        for (owner, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
+            let share = StatisticsShare(
+                statistics: id, owner: owner, partitions: partitions, attempt: attempt)
+            beginStep(of: share, &context)
+        }
+        var relaxed = attempt
+        if !unassigned.isEmpty {
+            if relaxed.relax() { return assign(unassigned, of: id, relaxed, &context, replica) }
+            statistics[id]?.result.reasons.insert(.unreachable)
+        }
+        finishIfIdle(id, &context)
+    }
+
+    /// Gives the share a new ID, so that late replies and timers of earlier steps are ignored.
+    private mutating func beginStep(of share: StatisticsShare, _ context: inout NodeContext) {
+        let step = context.nextID()
+        var share = share
+        share.epoch = context.epoch
+        statisticsShares[step] = share
+        guard let owner = share.owner else {
+            return context.schedule(.keyspaceQuery(step), after: Self.topologyDelay)
+        }
+        // This node's steps run from a timer, so that it serves other requests in between.
+        guard owner != context.id, let message = message(for: share) else {
+            return context.schedule(.keyspaceQuery(step), after: .milliseconds(1))
+        }
+        // A query that cannot be sent times out, and is then sent to another owner.
+        let isSent = context.send(message, step, to: owner, deadline: share.attempt.deadline)
+        guard !share.attempt.isFinal else { return }
+        // No other node knows the hot keys of a busy one.
+        let factor = isSent && share.partitions.isEmpty ? 4 : 1
+        context.schedule(.keyspaceQuery(step), after: context.timeouts.retry * factor)
+    }
+
+    private func message(for share: StatisticsShare) -> KeyspaceQueryMessage? {
+        statistics[share.statistics].map {
+            KeyspaceQueryMessage(
+                .totals(cursor: share.cursor, $0.query, share.partitions),
+                allowsStale: share.attempt.allowsStale)
+        }
+    }
+
+    /// Handles the timer of a request for statistics or of a step, if `id` is either.
+    private mutating func onStatisticsTimer(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        if statistics[id] != nil {
+            statistics[id]?.result.reasons.insert(.deadline)
+            statisticsShares = statisticsShares.filter { $0.value.statistics != id }
+            return finishIfIdle(id, &context)
+        }
+        guard let share = statisticsShares[id] else { return }
+        guard share.owner == context.id, let message = message(for: share) else {
+            return reassign(id, &context, replica)
+        }
+        let reply = serve(message, epoch: context.epoch, &context, replica)
+        onStatisticsReply(reply, id, from: context.id, epoch: context.epoch, &context, replica)
+    }
+
+    /// Handles the result of a step, if `step` is one.
+    private mutating func onStatisticsReply(
+        _ reply: KeyspaceQueryResult, _ step: UInt64, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard var share = statisticsShares[step], share.owner == peer else { return }
+        statisticsShares[step] = nil
+        guard reply != .rejected else {
+            return handleRejection(of: share, by: peer, epoch: epoch, &context, replica)
+        }
+        if reply.count > 0 { statistics[share.statistics]?.result.reasons.insert(.stale) }
+        share.partial.add(reply.totals)
+        share.partial.ranking.add(reply.ranking)
+        share.cursor = reply.cursor
+        let next = KeyHash(bits: reply.cursor).partition
+        if reply.cursor == ScanCursor.start(of: next) {
+            let finished = PartitionSet(
+                share.partitions.elements.filter { reply.cursor == 0 || $0 < next })
+            statistics[share.statistics]?.result.add(share.partial.types)
+            statistics[share.statistics]?.result.ranking.add(share.partial.ranking)
+            statistics[share.statistics]?.uncounted.subtract(finished)
+            share.partitions.subtract(finished)
+            share.partial = PrefixStatistics()
+        }
+        guard share.partitions.isEmpty else { return beginStep(of: share, &context) }
+        finishIfIdle(share.statistics, &context)
+    }
+
+    /// Chooses other owners for a share. The owner that has rejected it is excluded, unless it was
+    /// in another epoch than the step.
+    private mutating func handleRejection(
+        of share: StatisticsShare, by peer: NodeID, epoch: UInt64, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        var share = share
+        guard epoch != share.epoch,
+            share.attempt.epochMismatches < FailedSearchAttempts.maxEpochMismatches
+        else {
+            share.attempt.stale.insert(peer)
+            return assign(share.partitions, of: share.statistics, share.attempt, &context, replica)
+        }
+        if epoch < context.epoch { context.sendTopology(to: peer) }
+        share.attempt.epochMismatches += 1
+        share.owner = nil
+        beginStep(of: share, &context)
+    }
+
+    /// Gives the rest of a share to other owners, because its owner has not replied.
+    private mutating func reassign(
+        _ step: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard var share = statisticsShares.removeValue(forKey: step) else { return }
+        if share.partitions.isEmpty {
+            statistics[share.statistics]?.result.reasons.insert(.unreachable)
+        }
+        if let owner = share.owner { share.attempt.unresponsive.insert(owner) }
+        assign(share.partitions, of: share.statistics, share.attempt, &context, replica)
+    }
+
+    /// Reassigns the shares of a disconnected peer, which may come back with another key order.
+    private mutating func reassignStatistics(
+        at peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        for step in statisticsShares.filter({ $0.value.owner == peer }).keys.sorted() {
+            reassign(step, &context, replica)
+        }
+    }
+
+    private mutating func finishIfIdle(_ id: UInt64, _ context: inout NodeContext) {
+        guard !statisticsShares.values.contains(where: { $0.statistics == id }),
+            var finished = statistics.removeValue(forKey: id)
+        else { return }
+        finished.result.missingPartitions = finished.uncounted.count
+        finished.result.ranking.keepTop(finished.query.limit)
+        if finished.result.ranking.isTruncated { finished.result.reasons.insert(.groups) }
+        context.reply(.statistics(finished.result), to: finished.request)
+    }
+
+    /// Abandons the requests for statistics of a closed connection.
+    package mutating func sessionClosed(_ session: UInt64) {
+        guard !statistics.isEmpty else { return }
+        let others = statistics.filter { $0.value.request.session != session }
+        statistics = others
+        statisticsShares = statisticsShares.filter { others[$0.value.statistics] != nil }
     }
 }

@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineGossip
 import GrepvineTransport
 
 /// Peer lookup, messaging and latency tracking for all components.
@@ -159,5 +160,122 @@ extension NodeContext {
     /// Whether messages that can be postponed may be sent to the node, which may be this one.
     package func hasCapacity(toSendTo node: NodeID) -> Bool {
         node == id || peers[node]?.outbox.hasCapacity == true
+    }
+}
+
+/// Queries about zones. The topology's record of a member's zone counts, not the member's current
+/// `--zone`, because the replicas were placed by it (docs/design/replication.md).
+extension NodeContext {
+    /// This node's zone; empty if it has none or is not a member.
+    var zone: String { topology?.member(id)?.zone ?? "" }
+
+    /// Whether this node has a zone and the member is not in it.
+    func isInOtherZone(_ node: NodeID) -> Bool {
+        !zone.isEmpty && topology?.member(node)?.zone != zone
+    }
+
+    /// The owners that count for a request at this level; nil if all of them do.
+    func localQuorum(of partition: Partition, at level: Consistency) -> LocalQuorum? {
+        level == .localQuorum ? topology?.localQuorum(of: partition, in: zone) : nil
+    }
+
+    /// The number of replies that a request coordinated by this node needs.
+    package func repliesNeeded(at level: Consistency, for partition: Partition) -> Int {
+        localQuorum(of: partition, at: level)?.size
+            ?? topology?.repliesNeeded(at: level, for: partition) ?? 1
+    }
+
+    /// Whether this node reaches enough of the partition's owners for a request at this level.
+    package func canServe(_ partition: Partition, at level: Consistency) -> Bool {
+        let owners = localQuorum(of: partition, at: level)?.owners
+        let reachable = (owners ?? topology?.owners(of: partition) ?? []).count { isReachable($0) }
+        return reachable >= repliesNeeded(at: level, for: partition)
+    }
+
+    /// Describes a `--zone` or `--host-label` that contradicts the placement of this node's
+    /// replicas; nil if there is none. A host label may change, as it does in containers, unless it
+    /// becomes that of another member.
+    package var locationProblem: String? {
+        guard let topology, topology.members.count > 1, let member = topology.member(id) else {
+            return nil
+        }
+        // The topology may have a label as it was gossiped.
+        func matches(_ label: String, _ other: String) -> Bool {
+            let limit = GossipLimit.maxLabelLength
+            return label.truncated(toBytes: limit) == other.truncated(toBytes: limit)
+        }
+        func describe(_ flag: String, _ current: String, _ recorded: String) -> String {
+            "\(flag) is \"\(current)\", but this node's replicas are placed for \"\(recorded)\";"
+                + " restore that value, or let the node leave and join again"
+        }
+        if !matches(configuration.zone, member.zone) {
+            return describe("--zone", configuration.zone, member.zone)
+        }
+        guard !configuration.host.isEmpty, !matches(configuration.host, member.host),
+            topology.members.contains(where: { matches($0.host, configuration.host) })
+        else { return nil }
+        return describe("--host-label", configuration.host, member.host)
+    }
+}
+
+/// The choice of proposers and their ballots.
+extension NodeContext {
+    /// Advances the clock for a proposer that keeps losing. A prepare waits only for lower ballots,
+    /// so a node that is nearer or has a faster clock could otherwise starve it. The lead stays
+    /// within the tolerated clock skew.
+    mutating func takeLead(afterConflicts conflicts: Int) {
+        guard conflicts >= 2 else { return }
+        let limit = Duration.milliseconds(50 * min(max(1, conflicts - 3), 4)) + nearestRoundTrip
+        let lead = Backoff(from: nearestRoundTrip, to: limit).delay(doublings: 2 * conflicts - 2)
+        clock.advance(HybridTimestamp(now.wall + lead))
+    }
+
+    /// Chooses the proposer for a partition: the first reachable owner that is neither recovering
+    /// nor slow, as far as this node knows. Falls back to a recovering owner, then to a slow one.
+    func proposer(
+        of partition: Partition, _ replica: borrowing LocalReplica
+    ) -> NodeID? {
+        var best: (id: NodeID, penalty: Int)?
+        for owner in topology?.establishedOwners(of: partition) ?? []
+        where isReachable(owner) {
+            let flaws = flaws(ofProposer: owner, partition, replica)
+            if flaws == 0 { return owner }
+            if flaws < best?.penalty ?? .max { best = (owner, flaws) }
+        }
+        return best?.id
+    }
+
+    /// Returns the result of `proposer(of:)` without allocating, if that is the first reachable
+    /// owner and a quorum is reachable.
+    func healthyFirstOwner(
+        of partition: Partition, _ replica: borrowing LocalReplica
+    ) -> NodeID? {
+        let owners = routes.ownerCount(of: partition)
+        let local = isOwner(of: partition) ? owners - 1 : -1
+        var (reachable, first) = (0, (preference: Int.max, peer: -1))
+        for position in 0..<owners {
+            let owner = routes.owner(position, of: partition)
+            guard position == local || owner.peer >= 0 && peers.isReachable(at: owner.peer)
+            else { continue }
+            reachable += 1
+            if owner.preference < first.preference { first = (owner.preference, owner.peer) }
+        }
+        guard owners > 0, reachable >= Consistency.quorum.required(of: owners) else { return nil }
+        let node = first.peer < 0 ? id : peers.all[first.peer].id
+        return flaws(ofProposer: node, partition, replica) == 0 ? node : nil
+    }
+
+    /// Rates a reachable owner as a proposer: 1 if it is recovering, plus 2 if it is slow.
+    private func flaws(
+        ofProposer owner: NodeID, _ partition: Partition,
+        _ replica: borrowing LocalReplica
+    ) -> Int {
+        guard owner != id else {
+            return replica.partitions.countsForQuorum(partition) ? 0 : 1
+        }
+        let isSlow = peers.position(of: owner).map {
+            peers.all[$0].health.isAvoided(at: now.instant)
+        }
+        return (gossip.isRecovering(owner) ? 1 : 0) + (isSlow ?? true ? 2 : 0)
     }
 }

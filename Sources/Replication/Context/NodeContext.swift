@@ -1,3 +1,4 @@
+package import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineDocuments
 package import GrepvineGossip
@@ -194,6 +195,30 @@ package struct NodeContext: ~Copyable {
         lastID += 1
         return lastID
     }
+
+    package mutating func log(
+        _ level: LogEvent.Level, _ name: String, _ fields: KeyValuePairs<String, LogValue> = [:]
+    ) {
+        effects.append(.log(LogEvent(level, name, fields).traced(by: currentSpan)))
+    }
+
+    /// Logs a warning, rate-limited by event name because clients can trigger it at will.
+    package mutating func warn(_ name: String, _ fields: KeyValuePairs<String, LogValue>) {
+        guard warnings.admits(name, now: now.instant) else { return }
+        log(.warning, name, fields)
+    }
+
+    /// Logs a rate-limited warning about a peer, with the number of occurrences suppressed since
+    /// the last one.
+    mutating func warn(of warning: PeerWarningKey, _ reason: String? = nil) {
+        guard let suppressed = warnings.admit(warning, now: now.instant) else { return }
+        var event = LogEvent(.warning, warning.name, ["peer": .text(name(of: warning.peer))])
+        if let reason { event.fields.append(.init(name: "reason", value: .text(reason))) }
+        if suppressed > 0 {
+            event.fields.append(.init(name: "suppressed", value: .count(suppressed)))
+        }
+        effects.append(.log(event))
+    }
 }
 
 extension MonotonicAndWallTime {
@@ -201,4 +226,270 @@ extension MonotonicAndWallTime {
     /// accurate to half a second. Reads treat a value as missing as soon as it expires, but it is
     /// discarded only after this margin.
     var safeExpiryCutoff: WallTime { wall + .seconds(-1) }
+}
+
+/// Replies to clients, and failures that several components return.
+extension NodeContext {
+    package mutating func reply(_ response: Response, to id: RequestID) {
+        replies.add(response, to: id, in: &effects)
+    }
+
+    /// Returns the entry that a client's read has found, and counts a hit or a miss.
+    package mutating func entry(from outcome: ReadCoordinator.Outcome, mayBeStale: Bool) -> Entry? {
+        guard case .value(let record) = outcome else {
+            metrics.misses += 1
+            return nil
+        }
+        metrics.hits += 1
+        return Entry(
+            value: record.value, contentType: record.contentType, version: record.version,
+            expiry: record.expiry, mayBeStale: mayBeStale)
+    }
+
+    /// Whether no effects or replies are waiting for the runtime.
+    package var isDrained: Bool { effects.isEmpty && replies.fastPath.isEmpty }
+
+    /// Returns the failure for a key that clients may not use, or nil if the key is valid.
+    package func failure(ofKey key: [UInt8]) -> Failure? {
+        Key.validationError(key).map { Failure(.badRequest, $0) }
+    }
+
+    package func sizeFailure(ofValue count: Int) -> Failure? {
+        count > configuration.limits.maxValueSize ? valueTooLarge(count) : nil
+    }
+
+    package func valueTooLarge(_ count: Int) -> Failure {
+        Failure(
+            .tooLarge,
+            "value is \(count) bytes, the limit is \(configuration.limits.maxValueSize)"
+                + " (max-value-size); nothing was written")
+    }
+
+    var outOfSpace: Failure {
+        let cause = "node \(name(of: id)) reached its memory or disk limit (--max-memory)"
+        return Failure(.overloaded, cause: cause, outcome: .notApplied)
+    }
+
+    func tooManyPending(_ owners: [NodeID], _ level: Consistency) -> QuorumFailure {
+        QuorumFailure(
+            code: .overloaded, level: level, reached: 0,
+            needed: level.repliesNeeded(of: owners.count),
+            owners: owners.count, missing: [], isDefinite: true)
+    }
+
+    /// Returns true if this node may assign timestamps; otherwise fails the request. Peers could
+    /// reject timestamps from a clock that is unconfirmed or skewed, so such a node leaves writes
+    /// to the other members.
+    package mutating func requireClusterTime(_ id: RequestID) -> Bool {
+        if isSoleOwner { return true }
+        if !time.isKnown {
+            reply(.failure(Self.timeUnknown), to: id)
+        } else if time.skew.exceedsClockTolerance {
+            reply(.failure(clockSkewFailure), to: id)
+        } else {
+            return true
+        }
+        return false
+    }
+
+    private var clockSkewFailure: Failure {
+        let error = time.skew
+        return Failure(
+            .clockSkew,
+            "this node's wall clock is \(Int(error.magnitude / .milliseconds(1))) ms"
+                + " \(error > .zero ? "ahead of" : "behind") the cluster time (correct it or"
+                + " use another node); nothing was written")
+    }
+
+    static let timeUnknown = Failure(
+        .notReady,
+        "this node has just started and has not yet learned the cluster time; nothing was written")
+}
+
+/// Checks that a write passes before it starts.
+extension NodeContext {
+    /// Whether a mutation runs as a Paxos round rather than as a plain write (rule W7).
+    package func needsRound(_ mutation: Mutation, on key: Key) -> Bool {
+        guard mutation.isBlind else { return true }
+        let partition = Partition(of: key)
+        guard !isSoleOwner, mutation.level != .one,
+            localQuorum(of: partition, at: mutation.level) == nil
+        else { return false }
+        // With an owner down, only a coordinator that stores last can prove that a SET has lost.
+        return mutation.change == .delete
+            || !isOwner(of: partition) && unavailability(of: partition, at: .all) != nil
+    }
+
+    /// The failure of a request at QUORUM or ALL, if too few of the owners are reachable.
+    func unavailability(of partition: Partition, at level: Consistency) -> QuorumFailure? {
+        QuorumFailure.ifUnavailable(
+            owners: topology?.owners(of: partition) ?? [], rule: quorumRule(of: partition),
+            level: level, isLive: { isReachable($0) })
+    }
+
+    package mutating func validate(_ value: [UInt8], _ type: ContentType, _ id: RequestID) -> Bool {
+        let failure =
+            type.isInternal ? Self.reserved(type) : sizeFailure(ofValue: value.count)
+        guard let failure else { return true }
+        reply(.failure(failure), to: id)
+        return false
+    }
+
+    /// Validates the version of a client's retry, and replies with a failure if it is invalid. The
+    /// version must not be too far ahead of this node's clock, and the retry must not preserve the
+    /// expiry.
+    package mutating func validate(
+        _ retrying: Version?, keepingExpiry: Bool, _ id: RequestID
+    ) -> Bool {
+        guard let retrying else { return true }
+        if keepingExpiry {
+            reply(.failure(Self.retryKeepsExpiry), to: id)
+            return false
+        }
+        guard !clock.observe(retrying.clock, at: now.wall) else { return true }
+        reply(.failure(Self.versionAhead(retrying)), to: id)
+        return false
+    }
+
+    /// The failure for a retry under an earlier version that asks to keep the key's expiry. That
+    /// expiry may have changed since the first attempt, and one version must always identify the
+    /// same record (rule V2).
+    private static let retryKeepsExpiry = Failure(
+        .badRequest,
+        "a retry under the same version cannot preserve the expiry: send a new write instead")
+
+    private static func reserved(_ type: ContentType) -> Failure {
+        Failure(.badRequest, "content type \(type.rawValue) is reserved; nothing was written")
+    }
+
+    private static func versionAhead(_ version: Version) -> Failure {
+        Failure(
+            .badRequest,
+            "version \(version) is more than \(VersionClock.tolerance) ahead of this node's clock; "
+                + "nothing was written")
+    }
+
+    /// Whether the pending requests leave room for more. The thresholds are below the hard limits
+    /// on them and on a peer's outbox (rule W6), because a request grows as it progresses.
+    package func hasCapacity(
+        _ reads: borrowing ReadPath, _ writes: borrowing WritePath,
+        _ atomicCommands: borrowing AtomicCommandCoordinator
+    ) -> Bool {
+        let pending = reads.count + writes.count + atomicCommands.count
+        let read = reads.bytesHeld + replies.pendingBytes(hasEffects: !effects.isEmpty)
+        let written =
+            writes.generalPath.awaitedBytes + writes.fastPath.bytes + replies.order.bytes
+            + atomicCommands.forwardedBytes
+        return pending < limits.maxPendingOperations / 2 && read < limits.maxPendingBytes / 4
+            && written < limits.maxPeerOutputBytes / 2
+    }
+}
+
+extension NodeLimits {
+    /// The limit of the `MemoryBudget` in bytes.
+    package var clientMemory: Int { maxClientMemory ?? max((maxMemory ?? 4 << 30) / 4, 64 << 20) }
+
+    /// The maximum size of a Redis command or a MULTI block in bytes.
+    package var maxCommandSize: Int { min(128 << 20, max(clientMemory / 2, 2 * maxValueSize)) }
+
+    /// The part of `clientMemory` for replies that are not encoded yet.
+    var maxUnencodedReplyBytes: Int { clientMemory / 4 }
+}
+
+/// Reservations from the `MemoryBudget`.
+extension NodeContext {
+    package var budget: MemoryBudget {
+        get { replies.budget }
+        _modify { yield &replies.budget }
+    }
+
+    /// Raises the size of a holder to `bytes` and returns true, or makes the holder wait and
+    /// returns false. When a waiting holder has got its memory, the node runs `continuation`.
+    package mutating func reserve(
+        _ bytes: Int, for holder: MemoryHolder,
+        then continuation: @autoclosure () -> MemoryBudget.Continuation
+    ) -> Bool {
+        if budget.reserveIfPossible(bytes, for: holder) { return true }
+        wait(for: bytes, holder, then: continuation())
+        return false
+    }
+
+    /// Reserves memory for a reply and returns true, or queues the request and returns false.
+    package mutating func admit(
+        _ work: MemoryBudget.Continuation, _ estimate: ReplyEstimate, _ id: RequestID
+    ) -> Bool {
+        guard estimate.bytes >= budget.minLargeSize else { return true }
+        // A decoded read has reserved its pages, and could deadlock if it waited again.
+        if budget.bytes(of: MemoryHolder(.decoding, session: id.session)) > 0 { return true }
+        let holder = MemoryHolder(.reads, id)
+        replies.sizes.expect(estimate, for: holder)
+        if hasFewPendingReplies { return reserve(estimate.bytes, for: holder, then: work) }
+        wait(for: estimate.bytes, holder, then: work)
+        return false
+    }
+
+    /// Returns whether a reply of this size may be written to a connection without a reservation.
+    @inline(__always)
+    package func mayReply(with bytes: Int, to session: UInt64) -> Bool {
+        bytes < budget.minLargeSize || budget.hasRoom(for: MemoryHolder(.replies, session: session))
+    }
+
+    /// Releases the memory of a closed connection. Its waiting requests fail, which releases the
+    /// requests behind them.
+    package mutating func releaseMemory(of session: UInt64) {
+        guard !configuration.plantedBugs.contains(.unreleasedClientMemory) else { return }
+        let failure = Failure(.unavailable, "the connection was closed; nothing was executed")
+        for waiter in budget.releaseAll(of: session) {
+            switch waiter.continuation {
+            case .request(_, let id, _, _), .transaction(_, let id):
+                reply(.failure(failure), to: id)
+            case .effect, .event: break
+            }
+        }
+        replies.sizes.sessionClosed(session)
+        replies.sessionsWithoutDeadlines.remove(session)
+    }
+
+    /// Whether the replies that the runtime has not yet taken, and therefore not counted, are few.
+    var hasFewPendingReplies: Bool {
+        replies.pendingBytes(hasEffects: !effects.isEmpty) < budget.limit / 8
+    }
+
+    mutating func wait(
+        for bytes: Int, _ holder: MemoryHolder, then continuation: MemoryBudget.Continuation
+    ) {
+        budget.enqueue(
+            MemoryBudget.Waiter(
+                holder: holder, bytes: bytes, continuation: continuation, since: now.instant))
+    }
+}
+
+/// Applies the cluster settings to this node (docs/design/topology.md).
+extension NodeContext {
+    /// Copies the values of a topology that was just adopted to the configuration, and logs the
+    /// flags that they override.
+    package mutating func applySettings(
+        of new: Topology, after old: Topology?, _ replica: inout LocalReplica
+    ) {
+        guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
+        prefixRules = PrefixRules(new.settings)
+        let eviction = limits.eviction
+        configuration = configuration.applying(new.settings)
+        clusterMaxValueSize =
+            SettingsComparison(self)?.maxValueSize ?? limits.maxValueSize
+        if limits.eviction != eviction { replica.beginMaintenance(self) }
+        if old != nil {
+            let version = Int(clamping: new.settings.version)
+            log(.info, "settings-applied", ["version": .count(version)])
+        }
+        let known = old.map(flags.warnings) ?? []
+        for warning in flags.warnings(in: new) where !known.contains(warning) {
+            log(.warning, "settings-differ", ["hint": .text(warning)])
+        }
+    }
+
+    /// The flags that a member has reported; nil if it has not.
+    package func flagValues(of member: NodeID) -> [String: String]? {
+        member == id ? flags.values : peers[member]?.report?.flagValues
+    }
 }

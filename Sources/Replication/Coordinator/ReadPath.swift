@@ -10,21 +10,21 @@ package struct ReadPath: ~Copyable {
     /// queried replicas reply and agree (docs/design/replication.md).
     var fastPath: FastPathRequestQueue<PendingFastRead>
     /// A buffer that is reused for each batch of replies.
-    var spareBatch = ReplicaPrefetchBatch()
+    private var spareBatch = ReplicaPrefetchBatch()
     /// Values returned by other replicas, held until enough replicas confirm their version.
-    var bufferedValues = SlotArray<Entry>()
+    private var bufferedValues = SlotArray<Entry>()
     /// The fast-path reads of Paxos rounds and transactions.
-    var quorumReads = SlotArray<QuorumReadRequest>()
+    private var quorumReads = SlotArray<QuorumReadRequest>()
     /// The general-path reads in flight, by ID.
     package var generalPath: [UInt64: PendingRead] = [:]
     /// Total size in bytes of the values that general-path reads hold or expect.
     package private(set) var bytesHeld = 0
     /// Estimated size in bytes of a value from another replica: a maximum of recent sizes that
     /// decays with each smaller value.
-    private(set) var valueSizeEstimate = maxFastPathValueSize
+    private var valueSizeEstimate = maxFastPathValueSize
     /// The read repairs in flight, each with the IDs of the reads that wait for it.
-    var repairs: [ReadRepairID: [UInt64]] = [:]
-    var hedging: ReadHedging
+    private var repairs: [ReadRepairID: [UInt64]] = [:]
+    private var hedging: ReadHedging
 
     /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.
     package init(firstID: UInt64, now: Instant) {
@@ -101,7 +101,7 @@ package struct ReadPath: ~Copyable {
             ballot: old.ballot, purpose: old.purpose, deadline: old.deadline, &context, &replica)
     }
 
-    mutating func sendRequests(
+    private mutating func sendRequests(
         _ requests: [ReadCoordinator.ReplicaRequest], for id: UInt64, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
@@ -219,7 +219,7 @@ package struct ReadPath: ~Copyable {
     }
 
     /// Updates `valueSizeEstimate` with the size of a value from another replica.
-    mutating func recordValueSize(of bytes: Int) {
+    private mutating func recordValueSize(of bytes: Int) {
         valueSizeEstimate = max(bytes, valueSizeEstimate - valueSizeEstimate / 16, 4 << 10)
     }
 
@@ -341,5 +341,704 @@ package struct ReadPath: ~Copyable {
             }
         }
         if failure != nil { context.metrics.readFailures += 1 }
+    }
+
+    /// Schedules a hedge for when the read exceeds the tail latency of the slowest replica queried.
+    private mutating func scheduleHedge(of id: UInt64, _ context: inout NodeContext) {
+        guard let read = generalPath[id], read.coordinator.canHedge else { return }
+        hedging.budget.recordRequest()
+        let tailLatency = read.outstanding.reduce(TailLatencyEstimator.minEstimate) {
+            slowest, request in
+            max(slowest, context.peers[request.owner]?.health.tail.value ?? slowest)
+        }
+        // A later hedge is pointless, because the retry timer resends the requests by then.
+        guard tailLatency < context.timeouts.retry else { return }
+        hedging.timers.add(id, deadline: context.now.instant + tailLatency)
+    }
+
+    package mutating func hedgeIfDue(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        for id in hedging.timers.popExpired(until: context.now.instant) {
+            hedgeIfDue(id, &context, &replica)
+        }
+        guard hedging.nextFastPathHedge <= context.now.instant else { return }
+        var next = Instant.distantFuture
+        for index in fastPath.indices where !fastPath.isFinished(at: index) {
+            if fastPath[index].hedgeAt <= context.now.instant {
+                fastPath[index].hedgeAt = .distantFuture
+                hedge(index, &context)
+            } else {
+                next = min(next, fastPath[index].hedgeAt)
+            }
+        }
+        // Scan the fast-path reads at most once per millisecond, however many there are.
+        hedging.nextFastPathHedge =
+            next == .distantFuture
+            ? next : max(next, context.now.instant + TailLatencyEstimator.minEstimate)
+    }
+
+    /// Queries one more replica if the read is still pending and the budget allows. The first reply
+    /// to arrive is used.
+    private mutating func hedgeIfDue(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let read = generalPath[id], read.startedAt != nil, read.coordinator.canHedge else {
+            return
+        }
+        guard hedging.budget.tryAcquire() else {
+            context.metrics.readHedgesDenied += 1
+            return
+        }
+        context.metrics.readHedges += 1
+        generalPath[id]?.startedAt = nil
+        for request in read.outstanding {
+            guard let index = context.peers.position(of: request.owner) else { continue }
+            context.peers.all[index].health.tail.recordSlowReply()
+        }
+        if let hedge = generalPath[id]?.coordinator.hedge() {
+            sendRequests([hedge], for: id, &context, &replica)
+        }
+    }
+}
+
+/// Estimates of the memory that clients' reads take.
+extension ReadPath {
+
+    /// Estimates the size in bytes of the value that a read of the key will return. Other replicas
+    /// may have a newer value, and the size is guessed for keys that this node does not own.
+    /// Returns 0 for an owned key while the store has no large records, because the limit on the
+    /// number of requests then suffices.
+    package func expectedBytes(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Int {
+        if !replica.store.hasLargeRecords, context.isOwner(of: hash.partition) { return 0 }
+        if let record = replica.store.find(key, hash) { return record.valueLength }
+        guard !context.isOwner(of: hash.partition) else { return 0 }
+        // The minimum is only a precaution, and must not make the read wait.
+        return max(
+            valueSizeEstimate, min(Self.minRemoteValueEstimate, context.budget.minLargeSize - 1))
+    }
+
+    /// Minimum size in bytes assumed for a value on another node. It keeps a client's concurrent
+    /// remote reads few enough that replicas can send the replies even if all values have the
+    /// maximum size.
+    private static let minRemoteValueEstimate = 128 << 10
+}
+
+/// The quorum reads of Paxos rounds and transactions. They share
+/// the fast path with GET, and restart on the general path under the same ballot.
+extension ReadPath {
+    package mutating func read(
+        _ request: QuorumReadRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let hasBegun = request.key.bytes.withUnsafeBytes { key in
+            begin(request, key, &context, &replica)
+        }
+        if !hasBegun { readOnGeneralPath(request, &context, &replica) }
+    }
+
+    mutating func readOnGeneralPath(
+        _ request: QuorumReadRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        read(
+            request.key, level: .quorum, atLeast: request.atLeast, ballot: request.ballot,
+            purpose: request.purpose, deadline: request.deadline, &context, &replica)
+    }
+
+    private mutating func begin(
+        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        let hash =
+            request.localCopy?.queue.hash
+            ?? replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+        let prepare = request.ballot.map(request.purpose.prepare(under:))
+        guard request.atLeast == .zero, !request.isRetry,
+            mayBatch(request, key, hash, context, replica),
+            prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
+            begin(
+                key, hash, .quorum, .none, until: request.deadline, usesFastReply: false,
+                prepare: prepare.map { PrepareBatchMessage.Suffix($0) }, &context)
+        else { return false }
+        let index = fastPath.indices.upperBound - 1
+        fastPath[index].quorumRead = quorumReads.insert(request)
+        fastPath[index].hasLocalVersion = request.localCopy != nil
+        if let prepare,
+            replica.promise(prepare, on: key, hash, sharing: request.key, &context) == nil
+        {
+            fallBack(index, &context, &replica)
+        }
+        return true
+    }
+
+    private func mayBatch(
+        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Bool {
+        switch request.purpose {
+        case .atomic: request.localCopy != nil
+        // The general path limits the memory that large values take, and reports stable points.
+        case .transaction(_, _, removalBound: nil):
+            context.isOwner(of: hash.partition)
+                && (!replica.store.hasLargeRecords
+                    || replica.store.find(key, hash)?.valueLength ?? 0 <= Self.maxFastPathValueSize)
+        default: false
+        }
+    }
+
+    /// Reports a read for which enough other replicas have returned the same version. Falls back to
+    /// the general path if the local replica disagrees.
+    private mutating func finishQuorumRead(
+        _ index: Int, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let read = fastPath[index]
+        fastPath.finish(at: index)
+        guard let request = read.quorumRead.flatMap({ quorumReads.take($0) }),
+            let version = read.version
+        else { preconditionFailure("a complete quorum read lacks its request or version") }
+        if let (localVersion, queue) = request.localCopy {
+            guard localVersion == version else {
+                return readOnGeneralPath(request, &context, &replica)
+            }
+            return context.events.append(.localCopyConfirmed(queue))
+        }
+        guard request.ballot != nil || !replica.promises.isLocked(read.hash),
+            let local = replica.localCopy(of: request.key, read.hash, &context),
+            local.storedVersion == version
+        else { return readOnGeneralPath(request, &context, &replica) }
+        context.events.append(.readFinished(request.key, request.purpose, local))
+    }
+}
+
+extension LocalReplica {
+    /// Returns the outcome that a read of the key has if a quorum agrees with this replica; nil if
+    /// this replica does not count towards a quorum.
+    ///
+    /// - Parameter withValue: If false, an empty string stands in for the value.
+    mutating func localCopy(
+        of key: Key, _ hash: KeyHash, withValue: Bool = true, _ context: inout NodeContext
+    ) -> ReadCoordinator.Outcome? {
+        guard context.isOwner(of: hash.partition) else { return nil }
+        return key.bytes.withUnsafeBytes { bytes -> ReadCoordinator.Outcome? in
+            let record = withValue ? load(bytes, hash, &context) : store.read(bytes, hash)
+            let reply = readReply(bytes, record, hash.partition, context)
+            guard !reply.isRecovering else { return nil }
+            switch reply.state {
+            case .absent: return .absent
+            case .tombstone: return .tombstone(reply.version)
+            case .expired: return .expired(reply.version)
+            case .evicted: return .evicted(reply.version)
+            case .value:
+                guard let record else { return nil }
+                return .value(
+                    Record(
+                        key: key, version: reply.version, expiry: record.expiry,
+                        contentType: withValue ? record.contentType : .bytes,
+                        value: withValue ? Array(record.value) : []
+                    ))
+            }
+        }
+    }
+}
+
+extension ReadCoordinator.Outcome {
+    /// The version in the read replies that give this outcome.
+    var storedVersion: Version {
+        if case .evicted(let version) = self { version } else { version ?? .zero }
+    }
+}
+
+extension RequestID {
+    /// The ID of a fast-path read or write for which no client waits directly.
+    static var none: RequestID { RequestID(session: 0, number: 0) }
+}
+
+/// Identifies a read repair in flight: a record, identified by its version (rule V2), and the stale
+/// replica that it is sent to.
+package struct ReadRepairID: Hashable {
+    let version: Version
+    let owner: NodeID
+    /// The Paxos ballot of the atomic command whose read found the record. The stale replica's
+    /// promise to that ballot blocks other writes, but lets a repair that carries the ballot
+    /// through. It is zero for a round without a ballot, whose repair must not wait either.
+    var ballot: Version?
+}
+
+/// Read repair: sends the newest record to the replicas that a read found to be stale (rule R2).
+/// Concurrent reads that find the same stale replica share one write.
+extension ReadPath {
+    /// Repairs stale members of the read quorum. The read's reply waits for these writes.
+    private mutating func repairBeforeReply(
+        _ reply: ReplicaReadReply, to owners: [NodeID], for id: UInt64, _ context: inout NodeContext
+    ) {
+        guard let key = generalPath[id]?.key, let record = reply.record(of: key) else { return }
+        for owner in owners { repair(owner, with: record, for: id, &context) }
+    }
+
+    /// Repairs, in the background, the stale replicas that the read did not need for its quorum.
+    mutating func repair(_ read: PendingRead, _ context: inout NodeContext) {
+        guard let (reply, owners) = read.coordinator.backgroundRepairs,
+            let record = reply.record(of: read.key)
+        else { return }
+        for owner in owners { repair(owner, with: record, for: nil, &context) }
+    }
+
+    /// Sends a record to one stale replica, unless that repair is already in flight. The record
+    /// keeps its version, so it never overwrites a newer one.
+    private mutating func repair(
+        _ owner: NodeID, with record: Record, for read: UInt64?, _ context: inout NodeContext
+    ) {
+        let pending = read.flatMap { generalPath[$0] }
+        let ballot = pending?.ballot ?? (pending?.waitsForPromises == false ? .zero : nil)
+        let repair = ReadRepairID(version: record.version, owner: owner, ballot: ballot)
+        let isInFlight = repairs[repair] != nil
+        repairs[repair, default: []] += read.map { [$0] } ?? []
+        guard !isInFlight else { return }
+        let span = context.currentSpan?.child("read repair")
+        span?.set("grepvine.peer", context.name(of: owner))
+        context.events.append(
+            .write(
+                PendingWrite(
+                    coordinator: WriteCoordinator(
+                        owners: [owner], level: .all, version: record.version,
+                        kind: .resent),
+                    record: record.encoded(), partition: Partition(of: record.key),
+                    purpose: .readRepair(repair),
+                    deadline: context.now.instant + context.timeouts.operation,
+                    startedAt: context.now.instant,
+                    ballot: ballot, admission: .repair, span: span)))
+    }
+
+    /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.
+    package mutating func handleRepairOutcome(
+        _ repair: ReadRepairID, _ partition: Partition, with outcome: WriteCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let readers = repairs.removeValue(forKey: repair) ?? []
+        let result: ReadCoordinator.RepairResult
+        switch outcome {
+        case .written:
+            context.metrics.readRepairs += 1
+            result = .held
+        case .conflict(let newer, _): result = .superseded(newer)
+        case .failed(let quorumFailure) where quorumFailure.code == .conflict: result = .promised
+        case .failed:
+            result = .failed
+            context.markDirty(partition, at: repair.owner)
+        }
+        for reader in readers { resumeAfterRepair(reader, repair, result, &context, &replica) }
+    }
+
+    private mutating func resumeAfterRepair(
+        _ id: UInt64, _ repair: ReadRepairID, _ result: ReadCoordinator.RepairResult,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let read = generalPath[id] else { return }
+        guard context.now.instant < read.deadline else {
+            return handleTimer(id, &context, &replica)
+        }
+        var result = result
+        switch (read.purpose, result) {
+        // A rewrite brings the value to a replica that rejects its old version. It must not wait
+        // for anti-entropy, which is blocked by the promise that the rewrite is to end.
+        case (.atomic(rewrites: true), .superseded(let newer)) where newer.isUpperBound:
+            result = .held
+        // The replica takes the value only under a new ballot (C2).
+        case (.atomic, .superseded(let newer)) where newer == read.ballot:
+            generalPath[id]?.purpose = .atomic(rewrites: true)
+            result = .held
+        case (_, .superseded(let newer)) where newer == read.ballot:
+            result = .promised
+        default: break
+        }
+        let step = generalPath[id]?.coordinator.repairCompleted(
+            repair.version, on: repair.owner, result)
+        if let step { proceed(id, step, &context, &replica) }
+    }
+}
+
+/// Timers and budget for hedged reads, which query one more replica when a read is slow (rule R3).
+struct ReadHedging {
+    /// The hedge timers of general-path reads, by read ID.
+    var timers: TimerWheel<UInt64>
+    /// A lower bound on the hedge times of all fast-path reads. Each such read stores its own hedge
+    /// time: nearly all finish long before it, and a timer per read would add a tenth to the cost
+    /// of a GET.
+    var nextFastPathHedge = Instant.distantFuture
+    var budget = HedgeBudget()
+
+    init(startingAt now: Instant) { timers = TimerWheel(startingAt: now, tick: .milliseconds(1)) }
+
+    /// The earliest time at which a hedge may be due.
+    var nextDeadline: Instant { min(nextFastPathHedge, timers.nextDeadline ?? .distantFuture) }
+}
+
+/// The read behind WATCH (rule C9, docs/design/deletion.md).
+extension ReadPath {
+    /// How far the timestamp of a write that begins now can be behind this node's time: the largest
+    /// offsets of both clocks.
+    private static let maxTimestampLag = VersionClock.tolerance * 2
+
+    /// Reads a key at QUORUM, and replies with the version that `Transaction.watched` expects.
+    package mutating func watch(
+        _ key: Key, _ id: RequestID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let earlier = HybridTimestamp(context.now.wall + (.zero - Self.maxTimestampLag))
+        read(
+            key, level: .quorum, purpose: .watch(id, earlier: earlier),
+            deadline: context.operationDeadline, &context, &replica)
+    }
+}
+
+extension ReadCoordinator.Outcome {
+    /// Returns the version that WATCH records.
+    ///
+    /// - Parameter removalBound: A timestamp below those of all later writes, which stands in for
+    ///   the version of a key without a record.
+    func watchedVersion(removalBound: HybridTimestamp) -> Version {
+        if case .value(let record) = self { return record.version }
+        let last = version ?? .upperBound(max(removalBound, storedVersion.clock))
+        return last.watched(hasValue: false)
+    }
+}
+
+/// The fast path for reads (docs/design/replication.md). One replica supplies the value, which is
+/// this node if it owns the key. As many others as the consistency level requires return only their
+/// version. On any disagreement, the read restarts on the general path.
+extension ReadPath {
+    /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must
+    /// take the general path.
+    package mutating func begin(
+        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
+        _ context: inout NodeContext
+    ) -> Bool {
+        guard Key.isValid(key) else { return false }
+        var id = id
+        id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
+        let level = level ?? context.configuration.readConsistency
+        let end = context.operationDeadline
+        guard context.replies.order.isIdle(id.keyOrderTicket),
+            begin(key, hash, level, id, until: end, usesFastReply: true, &context)
+        else { return false }
+        context.replies.order.markBusy(id.keyOrderTicket)
+        context.countRequest(for: key)
+        return true
+    }
+
+    /// Starts a decoded read request on the fast path. Returns false if it must take the general
+    /// path.
+    package mutating func begin(
+        _ key: Key, _ level: Consistency, _ id: RequestID, until end: Instant,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) -> Bool {
+        key.bytes.withUnsafeBytes { bytes in
+            let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
+            return begin(bytes, hash, level, id, until: end, usesFastReply: false, &context)
+        }
+    }
+
+    /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
+    mutating func begin(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: Consistency,
+        _ request: RequestID, until end: Instant, usesFastReply: Bool,
+        prepare: PrepareBatchMessage.Suffix? = nil, _ context: inout NodeContext
+    ) -> Bool {
+        let owners = context.routes.ownerCount(of: hash.partition)
+        guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
+            context.limits.allowsFastPath,
+            fastPath.count < context.limits.maxPendingOperations / 4
+        else { return false }
+        let isLocalOwner = context.isOwner(of: hash.partition)
+        let requiredReplies = level.required(of: owners) - (isLocalOwner ? 1 : 0)
+        // Large remote values gain nothing from batching, and would use memory while buffered.
+        guard requiredReplies > 0, isLocalOwner || valueSizeEstimate <= Self.maxFastPathValueSize
+        else { return false }
+        // With a single replica, a read at ONE is never stale, so it is treated as QUORUM.
+        var read = PendingFastRead(
+            request, hash, owners == 1 ? .quorum : level, startedAt: context.now.instant,
+            deadline: end, requiredReplies: requiredReplies, isLocalOwner: isLocalOwner,
+            usesFastReply: usesFastReply)
+        read.prepareSize = UInt8(prepare?.size ?? 0)
+        /// The highest tail latency among the queried replicas, in nanoseconds.
+        var tailLatency: Int64 = 0
+        // Unless the value is local, the nearest replica sends it.
+        var valueSource: Int?
+        for _ in 0..<requiredReplies {
+            guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return false }
+            if !isLocalOwner, valueSource == nil { valueSource = ownerIndex }
+            read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
+            tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
+        }
+        if tailLatency < context.retryNanoseconds {
+            read.hedgeAt = Instant(nanoseconds: context.now.instant.nanoseconds + tailLatency)
+            hedging.nextFastPathHedge = min(hedging.nextFastPathHedge, read.hedgeAt)
+        }
+        hedging.budget.recordRequest()
+        let id = fastPath.nextID
+        // Store the key in its wire form, with a 2-byte length prefix.
+        let size = 2 + key.count + Int(read.prepareSize)
+        let start = fastPath.append(read, bytes: size)
+        start.storeBytes(of: UInt16(key.count).littleEndian, as: UInt16.self)
+        UnsafeMutableRawBufferPointer(start: start + 2, count: key.count).copyMemory(from: key)
+        prepare?.write(at: start + 2 + key.count)
+        let item = UnsafeRawBufferPointer(start: start, count: size)
+        for rotation in 0..<owners {
+            let owner = context.routes.owner(rotation, of: hash.partition)
+            guard read.wasQueried(owner.preference) else { continue }
+            let kind = read.requestKind(forValue: valueSource == owner.preference)
+            enqueueRequest(owner.peer, kind, item, for: id, &context)
+        }
+        return true
+    }
+
+    /// Maximum size of a value that is sent in a batch, in bytes.
+    static let maxFastPathValueSize = 64 << 10
+
+    private func enqueueRequest(
+        _ peer: Int, _ kind: PeerMessageKind, _ key: UnsafeRawBufferPointer, for id: UInt64,
+        _ context: inout NodeContext
+    ) {
+        context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, key)
+    }
+
+    /// Chooses the next replica to query, and returns its indices in the owner list and in the peer
+    /// table.
+    ///
+    /// If this node owns the key, then among equally fast replicas it prefers the next one by node
+    /// ID, whatever the key. The reads of one event loop iteration then share a frame and complete
+    /// in order, and the load stays even. With eviction enabled, the owner that decides evictions
+    /// is queried instead, because it has to see which keys are read (rule E1).
+    private func nextOwner(
+        for read: PendingFastRead, _ context: borrowing NodeContext
+    ) -> (ownerIndex: Int, peer: Int)? {
+        var best: (ownerIndex: Int, peer: Int)?
+        var lowest = (rank: Int.max, order: Int.max)
+        let prefersSuccessor = read.isLocalOwner && context.limits.eviction == .noeviction
+        for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
+            let owner = context.routes.owner(rotation, of: read.hash.partition)
+            let (ownerIndex, peer) = (owner.preference, owner.peer)
+            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
+            else { continue }
+            let rank = context.readRank(ofPeer: peer)
+            let order = prefersSuccessor ? rotation : ownerIndex
+            if (rank, order) < lowest { (best, lowest) = ((ownerIndex, peer), (rank, order)) }
+        }
+        return best
+    }
+
+    /// Sends a hedged request to one more replica, because the read is slower than usual (rule R3).
+    private mutating func hedge(_ index: Int, _ context: inout NodeContext) {
+        let read = fastPath[index]
+        guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return }
+        guard hedging.budget.tryAcquire() else {
+            context.metrics.readHedgesDenied += 1
+            return
+        }
+        context.metrics.readHedges += 1
+        for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
+            let slow = context.routes.owner(rotation, of: read.hash.partition)
+            guard slow.peer >= 0, read.awaitsReply(slow.preference) else { continue }
+            context.peers.all[slow.peer].health.tail.recordSlowReply()
+        }
+        fastPath[index].markQueried(ownerIndex, forValue: read.awaitsValue)
+        let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
+        defer { context.enter(outer) }
+        let size = 2 + key(of: index).count + Int(read.prepareSize)
+        enqueueRequest(
+            peer, read.requestKind(forValue: read.awaitsValue),
+            UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size),
+            for: fastPath.id(at: index), &context)
+    }
+
+    private func key(of index: Int) -> UnsafeRawBufferPointer {
+        let start = fastPath.start(of: index)
+        let count = UInt16(littleEndian: start.loadUnaligned(as: UInt16.self))
+        return UnsafeRawBufferPointer(start: start + 2, count: Int(count))
+    }
+
+    /// Handles a replica's batch of versions. Returns false if the body is malformed.
+    package mutating func handleVersionBatchReply(
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        guard body.count % 24 == 0 else { return false }
+        let peer = context.peers.position(of: owner)
+        var complete = spareBatch.take()
+        defer { spareBatch = complete }
+        for offset in stride(from: 0, to: body.count, by: 24) {
+            let id = body.word(at: offset)
+            guard let index = fastPath.index(of: id) else { continue }
+            if offset == 0 { recordLatency(of: owner, to: index, &context) }
+            guard recordReply(body.version(at: offset + 8), of: index, from: peer, &context) else {
+                fallBack(index, &context, &replica)
+                continue
+            }
+            guard fastPath[index].isComplete else { continue }
+            guard fastPath[index].isLocalOwner, !fastPath[index].hasLocalVersion else {
+                finish(index, &context, &replica)
+                continue
+            }
+            complete.append(id, RecordStore.Prefetch(fastPath[index].hash, for: .value))
+        }
+        for index in complete.indices {
+            let id = complete.item(index, in: replica.store).id
+            if let index = fastPath.index(of: id) { finish(index, &context, &replica) }
+        }
+        return true
+    }
+
+    /// Handles a replica's batch of records. Returns false if the body is malformed.
+    package mutating func handleReadBatchReply(
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        let peer = context.peers.position(of: owner)
+        var offset = 0
+        while offset + 8 < body.count {
+            let rest = UnsafeRawBufferPointer(rebasing: body[(offset + 8)...])
+            guard let record = RecordView.validated(rest, checkingCRC: false) else { return false }
+            let id = body.word(at: offset)
+            let isFirst = offset == 0
+            offset += 8 + record.size
+            guard let index = fastPath.index(of: id) else { continue }
+            if isFirst { recordLatency(of: owner, to: index, &context) }
+            recordValueSize(of: record.valueLength)
+            guard !record.isTombstone, record.hasKey(key(of: index)),
+                recordReply(record.version, of: index, from: peer, &context)
+            else {
+                fallBack(index, &context, &replica)
+                continue
+            }
+            if fastPath[index].isComplete {
+                finish(index, with: record, &context, &replica)
+            } else {
+                discardBufferedValue(of: index)
+                let isStale = fastPath[index].level == .one
+                fastPath[index].value = bufferedValues.insert(Entry(record, mayBeStale: isStale))
+            }
+        }
+        return offset == body.count
+    }
+
+    private func recordLatency(of owner: NodeID, to index: Int, _ context: inout NodeContext) {
+        context.recordReply(from: owner, after: context.now.instant - fastPath[index].startedAt)
+    }
+
+    /// Records the version that a replica returned. Returns false if the read must restart on the
+    /// general path.
+    ///
+    /// - Parameter peer: The replica's index in the peer table.
+    private mutating func recordReply(
+        _ version: Version, of index: Int, from peer: Int?, _ context: inout NodeContext
+    ) -> Bool {
+        // Do not trust a reply after the deadline: this node may have been paused, and the replica
+        // may have lost its data since.
+        guard context.now.instant < fastPath[index].deadline,
+            context.clock.observe(version.clock, at: context.now.wall),
+            let peer,
+            let ownerIndex = context.routes.preference(
+                ofPeer: peer, in: fastPath[index].hash.partition)
+        else { return false }
+        return fastPath[index].recordReply(version, from: ownerIndex)
+    }
+
+    /// Replies to the client with the value on which the replicas agree. Falls back to the general
+    /// path if the local replica disagrees.
+    ///
+    /// - Parameter found: The record that another replica has just sent, if any.
+    private mutating func finish(
+        _ index: Int, with found: RecordView? = nil, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let read = fastPath[index]
+        let buffered = read.value.flatMap { self.bufferedValues.take($0) }
+        fastPath[index].value = nil
+        guard read.quorumRead == nil else {
+            return finishQuorumRead(index, &context, &replica)
+        }
+        var found = found
+        if read.isLocalOwner {
+            let key = key(of: index)
+            let record = replica.load(key, read.hash, &context)
+            let reply = replica.fastReadReply(key, record, read.hash.partition, context)
+            guard let reply, reply.version == read.version, !replica.promises.isLocked(read.hash)
+            else {
+                return fallBack(index, &context, &replica)
+            }
+            found = reply.state == .value ? record : nil
+        }
+        fastPath.finish(at: index)
+        if found == nil, buffered == nil {
+            context.metrics.misses += 1
+        } else {
+            context.metrics.hits += 1
+        }
+        if read.usesFastReply, buffered == nil, let found, !found.contentType.isChunked,
+            found.valueLength <= Self.maxFastPathValueSize
+        {
+            context.replies.add(found, to: read.request)
+        } else if read.usesFastReply, buffered == nil, found == nil {
+            context.replies.add(fastPath: .absent, to: read.request)
+        } else {
+            let isStale = !read.isLocalOwner && read.level == .one
+            let entry = found.map { Entry($0, mayBeStale: isStale) } ?? buffered
+            context.reply(.entry(entry), to: read.request)
+        }
+    }
+
+    private mutating func discardBufferedValue(of index: Int) {
+        if let valueIndex = fastPath[index].value { _ = bufferedValues.take(valueIndex) }
+        fastPath[index].value = nil
+    }
+
+    /// Restarts a fast-path read on the general path.
+    mutating func fallBack(
+        _ index: Int, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
+        defer { context.enter(outer) }
+        discardBufferedValue(of: index)
+        if let request = fastPath[index].quorumRead.flatMap({ quorumReads.take($0) }) {
+            fastPath.finish(at: index)
+            return readOnGeneralPath(request, &context, &replica)
+        }
+        let (request, deadline) = (fastPath[index].request, fastPath[index].deadline)
+        let level = fastPath[index].level
+        let key = Key(Array(key(of: index)))
+        fastPath.finish(at: index)
+        read(key, level: level, purpose: .get(request, []), deadline: deadline, &context, &replica)
+    }
+
+    /// Records a timeout for each queried replica that has not replied.
+    mutating func recordTimeout(of read: PendingFastRead, _ context: inout NodeContext) {
+        let owners = context.topology?.owners(of: read.hash.partition) ?? []
+        for (ownerIndex, owner) in owners.enumerated() where read.awaitsReply(ownerIndex) {
+            context.recordTimeout(of: owner)
+        }
+    }
+
+    /// Moves reads that have waited for the retry interval to the general path, which retries each
+    /// of them individually.
+    package mutating func wake(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let cutoff = context.now.instant - context.timeouts.retry
+        while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
+            recordTimeout(of: fastPath[oldest], &context)
+            fallBack(oldest, &context, &replica)
+        }
+    }
+
+    /// Moves all fast-path reads to the general path, after a connection failure.
+    package mutating func fallBackAll(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        while let oldest = fastPath.oldest { fallBack(oldest, &context, &replica) }
+    }
+
+    /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.
+    package func nextWake(_ context: borrowing NodeContext) -> Instant {
+        guard let oldest = fastPath.oldest else { return hedging.nextDeadline }
+        let timeout = fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds
+        return min(hedging.nextDeadline, Instant(nanoseconds: timeout))
     }
 }

@@ -1,6 +1,7 @@
 package import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineStorage
+import GrepvineTransport
 
 /// The component that coordinates writes. It sends each record to all replicas, and replies once
 /// the consistency level is met.
@@ -9,11 +10,11 @@ package struct WritePath: ~Copyable {
     /// long as a quorum is reachable and no replica rejects it (docs/design/replication.md).
     package var fastPath: FastPathRequestQueue<PendingFastWrite>
     /// A buffer that is reused for each batch of replies.
-    var spareBatch = ReplicaPrefetchBatch()
+    private var spareBatch = ReplicaPrefetchBatch()
     /// Empty between events.
     var missed = MissedRecords()
     /// The purposes of the fast-path writes of Paxos rounds and transactions.
-    var purposes = SlotArray<PendingWrite.Purpose>()
+    private var purposes = SlotArray<PendingWrite.Purpose>()
     /// The general-path writes in flight.
     package var generalPath = PendingWrites()
 
@@ -192,7 +193,7 @@ package struct WritePath: ~Copyable {
     /// Promises that end without a write could block it forever, so a write that stays blocked asks
     /// for a fence, after which it has either taken effect or lost. Below QUORUM it first outwaits
     /// the promise, since the fence needs a majority.
-    mutating func scheduleResend(_ id: UInt64, _ context: inout NodeContext) {
+    private mutating func scheduleResend(_ id: UInt64, _ context: inout NodeContext) {
         guard let write = generalPath[id], !write.isResendScheduled else { return }
         generalPath.update(id) { ($0.isResendScheduled, $0.resends) = (true, write.resends + 1) }
         let delay = context.nearestRoundTrip * (1 << min(write.resends, 8))
@@ -242,7 +243,7 @@ package struct WritePath: ~Copyable {
     /// Stops tracking a write whose outcome has been reported, unless it is worth waiting for the
     /// remaining replicas. Waiting continues only while one of them is reachable and not
     /// overloaded, and at most half of the capacity for pending writes is in use.
-    mutating func retireIfDone(
+    private mutating func retireIfDone(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let write = generalPath[id], write.hasReplied else { return }
@@ -292,7 +293,7 @@ package struct WritePath: ~Copyable {
     /// Stops tracking a write, and hands it to hinted handoff for the replicas that still lack it
     /// (rule H1). If no replica is known to hold the write, a hint would apply a write that was
     /// reported as failed, so the partition is marked for anti-entropy instead.
-    mutating func retire(
+    private mutating func retire(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let write = generalPath.remove(id) else { return }
@@ -315,5 +316,647 @@ package struct WritePath: ~Copyable {
 extension PendingWrite {
     var key: Key {
         record.withUnsafeBytes { Key(Array(RecordView(start: $0.baseAddress!).key)) }
+    }
+}
+
+/// Determines the outcome of a write that a replica has rejected because it has a newer version.
+extension WritePath {
+    /// Decides the outcome of a write for which another replica has reported a newer version,
+    /// without waiting for unresponsive replicas. The local store decides if it can; otherwise a
+    /// quorum read does. A write that needs no such decision is passed to `retireIfDone`.
+    private mutating func resolveConflict(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let write = generalPath[id], write.coordinator.needsQuorumRead else {
+            return retireIfDone(id, &context, &replica)
+        }
+        if let reply = localReply(to: write, context, &replica) {
+            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+        } else if !write.isReadingOutcome {
+            _ = generalPath.update(id) { $0.isReadingOutcome = true }
+            context.read(
+                write.key, under: nil, for: .writeConflict(id),
+                atLeast: write.coordinator.newestSuperseding,
+                until: write.deadline)
+        }
+    }
+
+    /// The local replica's reply to a deferred write, which this node stores only after other
+    /// replicas accept it: an ack if read repair already stored it, or a rejection if it is now too
+    /// old. Nil if the outcome is still open or the write is not deferred.
+    private func localReply(
+        to write: PendingWrite, _ context: borrowing NodeContext, _ replica: inout LocalReplica
+    ) -> WriteCoordinator.Reply? {
+        guard write.coordinator.isLocalWriteDeferred else { return nil }
+        let (version, hash) = (write.coordinator.version, replica.store.hash(of: write.key))
+        let stored = replica.store.find(write.key)?.version ?? .zero
+        let wasStored = replica.wasStored(
+            version, in: write.partition, isFromThisBoot: true, context)
+        if stored == version || wasStored == true {
+            return replica.acknowledgement(of: version, hash)
+        }
+        // The proposer that holds the promise may write this value under its ballot.
+        let newest = max(stored, replica.promises.ballot(of: hash) ?? .zero)
+        if wasStored == nil, newest > version { return .supersededMayHaveHeld(newest) }
+        if stored > version {
+            // Under its promise, the write could still count as held and overwritten.
+            if write.ballot != nil {
+                replica.release(PromiseReleaseMessage(ballot: version, key: write.key), context)
+            }
+            return .superseded(stored)
+        }
+        let horizon = replica.horizons.horizon(of: write.partition)
+        return version.clock <= horizon ? .belowHorizon(horizon, wasNeverHeld: true) : nil
+    }
+
+    /// Handles the quorum read that `resolveConflict` started. If the outcome is still undecided,
+    /// the write is resent.
+    package mutating func handleConflictRead(
+        _ outcome: ReadCoordinator.Outcome, of id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let write = generalPath[id] else { return }
+        _ = generalPath.update(id) { $0.isReadingOutcome = false }
+        // Store the newer record locally, so that a delayed read repair can no longer store this
+        // write's version here.
+        let current: Record? =
+            switch outcome {
+            case .value(let record): record
+            case .tombstone(let version): .tombstone(write.key, version)
+            default: nil
+            }
+        if write.coordinator.isLocalWriteDeferred, let current {
+            _ = replica.merge(
+                current.encoded(), expected: current.version, admission: .repair, &context)
+        }
+        if let reply = localReply(to: write, context, &replica) {
+            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+            return
+        }
+        let step = outcome.version.flatMap { current in
+            generalPath.update(id) { $0.coordinator.receiveQuorumRead(current) }
+        }
+        if let step, step != .wait { return proceed(id, step, &context, &replica) }
+        // The local replica replies at once, and a read can fail at once. Only the timer may start
+        // the next read, or the two would alternate without end.
+        _ = generalPath.update(id) { $0.isReadingOutcome = true }
+        send(id, to: write.coordinator.recovering, isFirst: false, &context, &replica)
+        _ = generalPath.update(id) { $0.isReadingOutcome = false }
+        scheduleResend(id, &context)
+    }
+
+}
+
+/// Continues the writes in flight when the owners of their partitions change (rule M1).
+extension WritePath {
+    /// Moves the fast-path writes of these partitions to the general path. Call it before the new
+    /// topology is adopted, because the fast path tallies acknowledgements by owner position.
+    package mutating func fallBack(in changed: PartitionSet, _ context: inout NodeContext) {
+        for id in fastPath.ids(where: { changed.contains($0.hash.partition) }) {
+            if let index = fastPath.index(of: id) { fallBack(index, &context) }
+        }
+    }
+
+    /// Sends the unfinished writes of these partitions to their new owners, under the same version.
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        for id in generalPath.ids {
+            guard let write = generalPath[id], changed.contains(write.partition) else { continue }
+            if write.hasReplied {
+                retire(id, &context, &replica)
+            } else if write.isRepair {
+                // The read that waits for this repair starts again.
+                if let step = generalPath.update(id, { $0.coordinator.fail(.notOwner) }) {
+                    proceed(id, step, &context, &replica)
+                }
+                _ = generalPath.remove(id)
+            } else {
+                restart(id, &context, &replica)
+            }
+        }
+    }
+
+    /// Restarts a write under a new attempt ID, so that replies from the old epoch are ignored.
+    private mutating func restart(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard var write = generalPath.remove(id) else { return }
+        let owners = context.topology?.owners(of: write.partition) ?? []
+        let local = context.localQuorum(of: write.partition, at: write.coordinator.level)
+        write.coordinator.reroute(
+            to: owners, rule: context.quorumRule(of: write.partition), local: local)
+        (write.startedAt, write.isResendScheduled, write.isReadingOutcome) = (nil, false, false)
+        context.metrics.rebalance.reroutedRequests += 1
+        let attempt = context.nextID()
+        generalPath.insert(write, attempt)
+        let due = min(write.deadline, context.now.instant + context.timeouts.retry)
+        context.timers.add(.write(attempt), due: due)
+        send(attempt, to: owners, isFirst: false, &context, &replica)
+    }
+}
+
+/// The records that peers have missed, collected while fast-path writes are retired. Each peer's
+/// records go to hinted handoff in one event.
+struct MissedRecords {
+    /// The concatenated records by index in the peer table.
+    private var peers: [(index: Int, records: [UInt8])] = []
+
+    mutating func append(_ record: RecordView, forPeer index: Int) {
+        let position = peers.firstIndex { $0.index == index } ?? peers.count
+        if position == peers.count { peers.append((index, [])) }
+        peers[position].records.append(contentsOf: record.encoded)
+    }
+
+    /// Emits the records. It must be called before the peer table or the topology can change.
+    mutating func handOff(_ context: inout NodeContext) {
+        guard !peers.isEmpty else { return }
+        for (index, records) in peers {
+            context.events.append(.writesMissed(records, by: context.peers.all[index].id))
+        }
+        peers.removeAll(keepingCapacity: true)
+    }
+}
+
+/// Retires fast-path writes that have reached their quorum without a replica, and leaves hints for
+/// that replica (rule H1, docs/design/replication.md).
+extension WritePath {
+    /// Retires a write once its outcome is reported and no acknowledgement is outstanding.
+    @inline(__always)
+    private mutating func retireIfFinished(_ index: Int, _ context: borrowing NodeContext) {
+        guard fastPath[index].isFinished else { return }
+        if fastPath[index].hasSkippedOwners { collectHints(of: index, context) }
+        fastPath.finish(at: index)
+    }
+
+    /// Retires a write whose outcome is reported if all replicas that lack it are lagging. Returns
+    /// false if the write must wait on.
+    mutating func retireIfOnlyLaggingRemain(_ index: Int, _ context: borrowing NodeContext) -> Bool
+    {
+        let write = fastPath[index]
+        guard write.hasReplied else { return false }
+        for rotation in 0..<write.owners {
+            let owner = context.routes.owner(rotation, of: write.hash.partition)
+            guard write.awaitsAck(from: owner.preference) else { continue }
+            guard owner.peer >= 0, context.peers.isLagging(at: owner.peer) else { return false }
+        }
+        collectHints(of: index, context)
+        fastPath.finish(at: index)
+        return true
+    }
+
+    /// Keeps the writes that wait only for lagging replicas from filling the fast path's queue.
+    private mutating func retireBacklog(_ context: borrowing NodeContext) {
+        while fastPath.count > context.limits.maxPendingOperations / 8
+            || fastPath.bytes > context.limits.maxPeerOutputBytes / 8
+        {
+            guard let oldest = fastPath.oldest, retireIfOnlyLaggingRemain(oldest, context) else {
+                return
+            }
+        }
+    }
+
+    private mutating func collectHints(of index: Int, _ context: borrowing NodeContext) {
+        let record = RecordView(start: fastPath.start(of: index))
+        for rotation in 0..<fastPath[index].owners {
+            let owner = context.routes.owner(rotation, of: record.partition)
+            guard owner.peer >= 0, !fastPath[index].isHeld(by: owner.preference) else { continue }
+            missed.append(record, forPeer: owner.peer)
+        }
+    }
+}
+
+/// Paxos phase 2.
+extension WritePath {
+    package mutating func write(
+        _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        if begin(request, &context, &replica) { return }
+        let record = request.record
+        let partition = Partition(of: record.key)
+        let owners = context.topology?.owners(of: partition) ?? []
+        let coordinator = WriteCoordinator(
+            owners: owners, rule: context.quorumRule(of: partition), level: request.level,
+            version: record.version, kind: request.purpose.kind,
+            deferredLocal: request.isSingleRecord && owners.count > 1 ? context.id : nil)
+        write(
+            PendingWrite(
+                coordinator: coordinator, record: record.encoded(), partition: partition,
+                purpose: request.purpose, deadline: context.operationDeadline,
+                startedAt: context.now.instant, ballot: record.version,
+                forwardedReplies: request.replies, admission: request.admission,
+                reservedOn: request.reservedOn),
+            &context, &replica)
+    }
+
+    /// Starts phase 2 on the fast path. Returns false, without side effects, if it must take the
+    /// general path.
+    private mutating func begin(
+        _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard request.level == .quorum, request.reservedOn.isEmpty,
+            request.replies.count <= Self.maxFastPathValueSize
+        else { return false }
+        let end = context.operationDeadline
+        let hasBegun = request.record.withSource(in: replica.store) { source, hash in
+            request.replies.withUnsafeBytes { replies in
+                begin(
+                    source, hash, .none, until: end, usesFastReply: false,
+                    accept: AcceptBatchMessage.Suffix(request.admission, replies: replies),
+                    delta: Self.delta(source.value, against: request.deltaBase, context, replica),
+                    defersLocalWrite: request.isSingleRecord, &context)
+            }
+        }
+        guard hasBegun else { return false }
+        let index = fastPath.indices.upperBound - 1
+        fastPath[index].role = .accept(purpose: purposes.insert(request.purpose))
+        if !request.isSingleRecord { storeLocally(index, &context, &replica) }
+        return true
+    }
+
+    /// Returns the difference between a value and the local record under the key `base`, if that is
+    /// worth sending instead of the value (docs/design/data-types.md).
+    private static func delta(
+        _ value: UnsafeRawBufferPointer, against base: Key, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> RecordDelta? {
+        guard value.count >= context.limits.minDeltaSize, context.routes.maxOwnerCount > 1,
+            let stored = replica.store.find(base), RecordDelta.isBase(stored, for: value),
+            let base = replica.store.original(of: stored)
+        else { return nil }
+        return RecordDelta(value, against: base)
+    }
+
+    /// Sends the complete record to a replica that lacked the base of its delta.
+    package mutating func resend(
+        _ id: UInt64, to owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        if let index = fastPath.index(of: id) { fallBack(index, &context) }
+        let isDue = generalPath.update(id) { write in
+            guard context.now.instant < write.deadline, write.coordinator.missing.contains(owner)
+            else { return false }
+            write.startedAt = nil
+            return true
+        }
+        if isDue == true { send(id, to: [owner], isFirst: false, &context, &replica) }
+    }
+
+    /// Stores a write in the local replica, if this node is an owner, before the others reply.
+    private mutating func storeLocally(
+        _ index: Int, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let write = fastPath[index]
+        let partition = write.hash.partition
+        guard context.isOwner(of: partition) else { return }
+        let reply = replica.merge(RecordView(start: fastPath.start(of: index)), of: write, &context)
+        guard case .accepted = reply else {
+            let id = fastPath.id(at: index)
+            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+            return
+        }
+        // There is another owner, so this acknowledgement is not a quorum.
+        let local = context.routes.owner(write.owners - 1, of: partition)
+        _ = fastPath[index].recordAck(from: local.preference)
+    }
+
+    /// Reports that a fast-path write has reached its quorum.
+    mutating func report(_ write: PendingFastWrite, _ context: inout NodeContext) {
+        guard case .accept(let index) = write.role else {
+            context.metrics.writes += 1
+            let receipt = WriteReceipt(
+                version: write.version, acks: write.requiredAcks, owners: write.owners)
+            return context.reply(.written(receipt), to: write.request)
+        }
+        switch purposes.take(index) {
+        case nil, .cleanup: break
+        case .atomic(let queue): context.events.append(.roundAccepted(queue))
+        case let purpose?:
+            let outcome = WriteCoordinator.Outcome.written(write.version, acks: write.requiredAcks)
+            context.events.append(.writeFinished(purpose, write.hash.partition, outcome))
+        }
+    }
+
+    /// Returns the purpose of a write that is about to leave the fast path.
+    private mutating func takePurpose(of write: PendingFastWrite, _ record: RecordView)
+        -> PendingWrite.Purpose
+    {
+        guard !write.hasReplied else { return .cleanup }
+        if case .accept(let index) = write.role { return purposes.take(index) ?? .cleanup }
+        return .client(
+            ClientWrite(write.request, Key(Array(record.key)), .quorum, until: write.deadline))
+    }
+}
+
+extension LocalReplica {
+    /// Merges the record of a fast-path write that this node coordinates.
+    @inline(__always)
+    mutating func merge(
+        _ record: RecordView, of write: PendingFastWrite, _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        switch write.role {
+        case .set: mergeOwn(record, write.hash, &context)
+        case .accept:
+            accept(record, write.hash, AcceptBatchMessage.Suffix(after: record).admission, &context)
+        }
+    }
+}
+
+extension Record {
+    fileprivate func withSource(
+        in store: borrowing RecordStore, _ body: (RecordWriter.Source, KeyHash) -> Bool
+    ) -> Bool {
+        key.bytes.withUnsafeBytes { key in
+            value.withUnsafeBytes { value in
+                let partition = Slot(of: key.bytes).partition
+                let source = RecordWriter.Source(
+                    key: key, version: version, kind: kind, expiry: expiry,
+                    contentType: contentType, partition: partition, value: value)
+                return body(source, store.hash(of: key, partition: partition))
+            }
+        }
+    }
+}
+
+/// The fast path for writes (docs/design/replication.md). The writes of one event loop iteration go
+/// to each replica in one frame and are acknowledged in one frame. After anything but a timely
+/// acknowledgement, a write continues on the general path.
+extension WritePath {
+    /// Maximum value size on the fast path, in bytes. Larger values gain nothing from batching.
+    static let maxFastPathValueSize = 64 << 10
+
+    /// Starts a Redis SET or the write of a document at QUORUM on the fast path. Returns false,
+    /// without side effects, if the write must take the general path.
+    package mutating func begin(
+        setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
+        contentType: ContentType = .bytes, expiry: WallTime?, level: Consistency?, _ id: RequestID,
+        _ context: inout NodeContext
+    ) -> Bool {
+        guard (level ?? context.configuration.writeConsistency) == .quorum,
+            context.time.canAssignVersions,
+            Key.isValid(key), value.count <= context.limits.maxValueSize
+        else { return false }
+        var id = id
+        id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
+        guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
+        let source = RecordWriter.Source(
+            key: key, version: .zero, kind: .value, expiry: expiry, contentType: contentType,
+            partition: hash.partition, value: value)
+        let end = context.operationDeadline
+        guard begin(source, hash, id, until: end, usesFastReply: true, &context) else {
+            return false
+        }
+        context.replies.order.markBusy(id.keyOrderTicket)
+        context.countRequest(for: key)
+        return true
+    }
+
+    /// Starts a decoded write request on the fast path. Returns false if it must take the general
+    /// path.
+    package mutating func begin(
+        setting key: Key, _ value: [UInt8], _ contentType: ContentType, _ expiration: Expiration,
+        _ id: RequestID, until end: Instant, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        var expiry: WallTime?
+        var ttl: Duration?
+        switch expiration {
+        case .never: break
+        case .at(let time): expiry = time
+        case .after(let time): ttl = time
+        // KEEPTTL depends on the stored record.
+        case .keep: return false
+        }
+        return key.bytes.withUnsafeBytes { key in
+            value.withUnsafeBytes { value in
+                let partition = Slot(of: key.bytes).partition
+                let source = RecordWriter.Source(
+                    key: key, version: .zero, kind: .value, expiry: expiry,
+                    contentType: contentType, partition: partition, value: value)
+                let hash = replica.store.hash(of: key, partition: partition)
+                return begin(source, hash, id, ttl: ttl, until: end, usesFastReply: false, &context)
+            }
+        }
+    }
+
+    /// - Parameters:
+    ///   - source: The record to write. If its version is zero, one is assigned here.
+    ///   - accept: Makes the write phase 2 of Paxos.
+    ///   - delta: The form in which the value of such a write is sent, if it is not sent in full.
+    ///   - defersLocalWrite: If false, the caller stores the record in the local replica.
+    mutating func begin(
+        _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, ttl: Duration? = nil,
+        until end: Instant, usesFastReply: Bool, accept: AcceptBatchMessage.Suffix? = nil,
+        delta: RecordDelta? = nil, defersLocalWrite: Bool = true, _ context: inout NodeContext
+    ) -> Bool {
+        let owners = context.routes.ownerCount(of: hash.partition)
+        guard owners > 0, owners <= UInt16.bitWidth, context.configuration.limits.allowsFastPath,
+            source.value.count <= Self.maxFastPathValueSize || delta != nil,
+            fastPath.count < context.configuration.limits.maxPendingOperations / 4,
+            fastPath.bytes + generalPath.bytes < context.configuration.limits.maxPendingBytes / 2,
+            !context.configuration.plantedBugs.contains(.equalVersionDifferentBytes)
+        else { return false }
+        let isLocalOwner = context.isOwner(of: hash.partition)
+        let others = isLocalOwner ? owners - 1 : owners
+        guard others > 0,
+            let skipped = skippedOwners(
+                of: hash.partition, others: others, isAccept: accept != nil, context)
+        else { return false }
+        var source = source
+        if source.version == .zero { source.version = context.clock.next(at: context.now.wall) }
+        if ttl != nil {
+            source = RecordWriter.Source(
+                key: source.key, version: source.version, kind: source.kind,
+                expiry: expiry(ttl, of: source.version, context),
+                contentType: source.contentType, partition: source.partition, value: source.value)
+        }
+        let id = fastPath.nextID
+        var write = PendingFastWrite(
+            request, source.version, hash, startedAt: context.now.instant, deadline: end,
+            owners: owners,
+            localIndex: isLocalOwner && defersLocalWrite
+                ? context.routes.owner(others, of: hash.partition).preference : nil,
+            usesFastReply: usesFastReply)
+        (write.skipped, write.ttl) = (skipped, ttl)
+        let size = source.size + (accept?.size ?? 0)
+        let start = fastPath.append(write, bytes: size)
+        // Omit the checksum: records need one only in the write-ahead log.
+        RecordWriter.write(source, at: start, withChecksum: false)
+        accept?.write(at: start + source.size)
+        let item = UnsafeRawBufferPointer(start: start, count: size)
+        func send(_ kind: PeerMessageKind, _ item: UnsafeRawBufferPointer) {
+            for rotation in 0..<others {
+                let owner = context.routes.owner(rotation, of: hash.partition)
+                guard !write.wasSkipped(owner.preference) else { continue }
+                context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
+            }
+        }
+        if let delta {
+            delta.item(replacing: item).withUnsafeBytes { send(.deltaBatch, $0) }
+        } else {
+            send(accept == nil ? .writeBatch : .acceptBatch, item)
+        }
+        return true
+    }
+
+    /// Returns the lagging owners that cannot be sent a batch, as a bit set of positions in the
+    /// owner list. Returns nil if the write must take the general path.
+    ///
+    /// - Parameters:
+    ///   - others: The number of the partition's owners, without this node.
+    ///   - isAccept: Whether the write is phase 2 of Paxos.
+    @inline(__always)
+    private func skippedOwners(
+        of partition: Partition, others: Int, isAccept: Bool,
+        _ context: borrowing NodeContext
+    ) -> UInt16? {
+        var skipped: UInt16 = 0
+        for rotation in 0..<others {
+            let owner = context.routes.owner(rotation, of: partition)
+            guard owner.peer >= 0 else { return nil }
+            if context.peers.acceptsBatches(at: owner.peer) { continue }
+            guard context.peers.isLagging(at: owner.peer) else { return nil }
+            skipped |= 1 << UInt16(owner.preference)
+        }
+        guard skipped != 0 else { return 0 }
+        // A coordinator that is not an owner must run a SET as a round (rule W7).
+        let owners = context.routes.ownerCount(of: partition)
+        return (others < owners || isAccept)
+            && owners - skipped.nonzeroBitCount >= Consistency.quorum.required(of: owners)
+            ? skipped : nil
+    }
+
+    /// Handles a replica's batch of write acknowledgements. Returns false if the body is malformed.
+    package mutating func handleWriteBatchReply(
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        guard body.count % 8 == 0 else { return false }
+        let peer = context.peers.position(of: owner)
+        var complete = spareBatch.take()
+        defer { spareBatch = complete }
+        for offset in stride(from: 0, to: body.count, by: 8) {
+            let id = body.word(at: offset)
+            guard let index = fastPath.index(of: id) else {
+                handleWriteReply(.accepted, of: id, from: owner, &context, &replica)
+                continue
+            }
+            let write = fastPath[index]
+            // Do not count an acknowledgement after the deadline: this node may have been paused,
+            // and the replica may have lost its data since.
+            guard context.now.instant < write.deadline else {
+                handleWriteReply(.accepted, of: id, from: owner, &context, &replica)
+                continue
+            }
+            if offset == 0 {
+                context.recordReply(from: owner, after: context.now.instant - write.startedAt)
+            }
+            guard let peer, recordAck(peer, for: index, &context) else { continue }
+            complete.append(id, RecordStore.Prefetch(write.hash, for: .write))
+        }
+        for index in complete.indices {
+            let id = complete.item(index, in: replica.store).id
+            finish(id, &context, &replica)
+        }
+        retireBacklog(context)
+        missed.handOff(&context)
+        return true
+    }
+
+    /// Records a replica's acknowledgement. Returns true if enough other replicas now have the
+    /// record to finish the write.
+    ///
+    /// - Parameter peer: The replica's index in the peer table.
+    private mutating func recordAck(_ peer: Int, for index: Int, _ context: inout NodeContext)
+        -> Bool
+    {
+        let partition = fastPath[index].hash.partition
+        guard let ownerIndex = context.routes.preference(ofPeer: peer, in: partition) else {
+            return false
+        }
+        let hasQuorum = fastPath[index].recordAck(from: ownerIndex)
+        retireIfFinished(index, context)
+        return hasQuorum
+    }
+
+    /// Stores the record locally if this node is an owner, and replies to the client. Falls back to
+    /// the general path if the local replica rejects the record.
+    private mutating func finish(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let index = fastPath.index(of: id) else { return }
+        let write = fastPath[index]
+        if write.isLocalOwner {
+            let record = RecordView(start: fastPath.start(of: index))
+            let reply = replica.merge(record, of: write, &context)
+            guard case .accepted = reply else {
+                fallBack(index, isLocalWriteDeferred: false, &context)
+                handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+                return
+            }
+        }
+        if write.usesFastReply {
+            context.metrics.writes += 1
+            context.replies.add(fastPath: .ok, to: write.request, wrote: write.version)
+        } else {
+            report(write, &context)
+        }
+        fastPath[index].markReplied()
+        retireIfFinished(index, context)
+    }
+
+    /// Moves a fast-path write to the general path, keeping its ID and the acknowledgements
+    /// received so far.
+    ///
+    /// - Parameter isLocalWriteDeferred: False if the local write has already been attempted.
+    mutating func fallBack(
+        _ index: Int, isLocalWriteDeferred: Bool = true, _ context: inout NodeContext
+    ) {
+        let write = fastPath[index]
+        let owners = context.topology?.owners(of: write.hash.partition) ?? []
+        let holders = owners.indices.filter { write.isHeld(by: $0) }.map { owners[$0] }
+        let defersLocalWrite = write.isLocalOwner && isLocalWriteDeferred && !write.hasReplied
+        let record = RecordView(start: fastPath.start(of: index))
+        let purpose = takePurpose(of: write, record)
+        let coordinator = WriteCoordinator(
+            owners: owners, level: .quorum, version: write.version,
+            kind: purpose.kind, holders: holders,
+            unreachable: owners.indices.filter(write.wasSkipped).map { owners[$0] },
+            deferredLocal: defersLocalWrite ? context.id : nil, isFinished: write.hasReplied)
+        var pending = PendingWrite(
+            coordinator: coordinator, record: Array(record.encoded),
+            partition: write.hash.partition, ttl: write.ttl, purpose: purpose,
+            deadline: write.deadline, startedAt: write.startedAt)
+        pending.hasReplied = write.hasReplied
+        if case .accept = write.role {
+            let accept = AcceptBatchMessage.Suffix(after: record)
+            (pending.ballot, pending.admission) = (write.version, accept.admission)
+            pending.forwardedReplies = Array(accept.replies)
+        }
+        let id = fastPath.id(at: index)
+        generalPath.insert(pending, id)
+        context.timers.add(.write(id), due: write.startedAt + context.timeouts.retry)
+        fastPath.finish(at: index)
+    }
+
+    /// Moves writes that have waited for the retry interval to the general path, which resends each
+    /// of them individually. Those that only lagging replicas lack become hints instead.
+    package mutating func wake(_ context: inout NodeContext) {
+        let cutoff = context.now.instant - context.timeouts.retry
+        while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
+            if !retireIfOnlyLaggingRemain(oldest, context) { fallBack(oldest, &context) }
+        }
+        missed.handOff(&context)
+    }
+
+    /// Moves all fast-path writes to the general path, after a connection failure.
+    package mutating func fallBackAll(_ context: inout NodeContext) {
+        while let oldest = fastPath.oldest { fallBack(oldest, &context) }
+    }
+
+    /// When the oldest fast-path write reaches the retry timeout.
+    package func nextWake(_ context: borrowing NodeContext) -> Instant {
+        guard let oldest = fastPath.oldest else { return .distantFuture }
+        return Instant(
+            nanoseconds: fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds)
     }
 }

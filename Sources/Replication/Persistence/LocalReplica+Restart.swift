@@ -18,7 +18,7 @@ extension LocalReplica {
 
     /// Whether the log that this boot started from holds every acknowledged write, as far as the
     /// node and its peers can tell.
-    func hasIntactLog(_ context: borrowing NodeContext) -> Bool {
+    private func hasIntactLog(_ context: borrowing NodeContext) -> Bool {
         persistence.isIntact && !context.progress.isOldCopy
     }
 
@@ -68,5 +68,137 @@ extension LocalReplica {
         if hasIntactLog(context) { return startHistory(after: persistence.restoredClock) }
         setLacksHistory(!context.time.isKnown)
         startHistory(after: context.latestClockOfPreviousBoot)
+    }
+}
+
+/// Returns each large collection to its newest complete version after a power failure
+/// (docs/design/storage.md).
+extension LocalReplica {
+    /// Withholds a record from a peer if it may belong to a change that was partly lost. Returns
+    /// false if the record must be merged as usual.
+    mutating func withhold(_ record: RecordView, _ hash: KeyHash, _ context: borrowing NodeContext)
+        -> Bool
+    {
+        guard record.isChunkTombstone || (!record.isTombstone && record.contentType.isChunked),
+            partitions.isRecovering(record.partition),
+            withheld.precedesRestart(record.clock, at: context.now),
+            record.clock > horizons[record.partition].stable,
+            store.find(record.key, hash)?.version ?? .zero < record.version,
+            record.isTombstone || !hasChunks(of: record.record)
+        else { return false }
+        withheld.insert(record.record, isReceived: true)
+        return true
+    }
+
+    /// Stores the withheld roots that have become complete. If the partition has recovered, also
+    /// decides on its other withheld records, which must happen before it answers a request.
+    ///
+    /// - Returns: false if the store is full, in which case the partition goes on recovering.
+    @discardableResult
+    mutating func settleWithheldRecords(in partition: Partition, _ context: inout NodeContext)
+        -> Bool
+    {
+        // The key of an older record may have been deleted, and its tombstone purged.
+        let (stable, isOwner) = (horizons[partition].stable, context.isOwner(of: partition))
+        withheld.removeAll(in: partition) { !isOwner || $0.version.clock <= stable }
+        var hasSpace = storeCompleteRoots(in: partition)
+        guard !partitions.isRecovering(partition) else { return hasSpace }
+        let keys = withheld.versions(in: partition)
+        for roots in keys where hasSpace && roots[0].record.kind == .value {
+            if let record = replacement(for: roots, &context) { hasSpace = merge(settled: record) }
+        }
+        let tombstones = keys.map { $0[0].record }.filter { $0.kind == .tombstone }
+        guard hasSpace, settle(tombstones, in: partition, &context) else {
+            withheld.stop()
+            partitions.beginRecovery(of: partition)
+            return false
+        }
+        withheld.removeAll(in: partition) { _ in true }
+        return true
+    }
+
+    private mutating func storeCompleteRoots(in partition: Partition) -> Bool {
+        var stored: [Key: Version] = [:]
+        for versions in withheld.versions(in: partition) {
+            let root = versions.first { $0.record.kind == .value && hasChunks(of: $0.record) }
+            if let root, !merge(settled: root.record) { return false }
+            stored[versions[0].record.key] = store.find(versions[0].record.key)?.version
+        }
+        withheld.removeAll(in: partition) { $0.version <= stored[$0.key] ?? .zero }
+        return true
+    }
+
+    /// Returns the record to store for a collection whose newest roots still lack chunks.
+    private mutating func replacement(
+        for roots: [WithheldRecords.Entry], _ context: inout NodeContext
+    ) -> Record? {
+        let (newest, partition) = (roots[0].record, Partition(of: roots[0].record.key))
+        let stored = loadRecord(newest.key, partition, &context)
+        // If a collection from before the power failure has no other version, commands must report
+        // the loss.
+        if stored == nil, hasSettledChunk(newest) { return newest }
+        // A root that only this node has is dropped. One that a peer has stored must be superseded.
+        guard let received = roots.first(where: \.isReceived)?.record else { return nil }
+        guard isLost(received, context), stored.map({ hasChunks(of: $0) }) ?? true else {
+            return received
+        }
+        context.warn("collection-rolled-back", ["partition": .count(partition.number)])
+        context.markDirty(partition)
+        var record = stored ?? Record(newest.key, nil, .zero)
+        // Owners that return to the same version create the same record.
+        let salt = FastHash.fold(record.version.clock.rawValue, record.version.origin)
+        record.version = received.version.successor(salt: salt)
+        return record
+    }
+
+    /// Deletes the chunks that their root does not list. A listed chunk gets a new version, because
+    /// the change that dropped it is lost. Returns false if the store is full.
+    private mutating func settle(
+        _ tombstones: [Record], in partition: Partition, _ context: inout NodeContext
+    ) -> Bool {
+        let collections = Set(tombstones.compactMap { InternalKey.parseChunk($0.key.bytes)?.0 })
+        var listed: Set<Key> = []
+        for key in collections.sorted() {
+            listed.formUnion(loadRecord(key, partition, &context)?.chunkKeys ?? [])
+        }
+        for var record in tombstones {
+            if listed.contains(record.key), let chunk = loadRecord(record.key, partition, &context)
+            {
+                record = chunk
+                record.version = context.clock.nextBallot(at: context.now.wall)
+                context.markDirty(partition)
+            }
+            guard merge(settled: record) else { return false }
+        }
+        return true
+    }
+
+    /// Whether a chunk of the root is on no owner, although it was neither deleted nor evicted.
+    private func isLost(_ root: Record, _ context: borrowing NodeContext) -> Bool {
+        guard context.time.isKnown, withheld.precedesRestart(root.version.clock, at: context.now)
+        else { return false }
+        // The store refuses the copy of a chunk that it may have evicted, although a peer has it.
+        return root.chunkKeys.contains { key in
+            store.find(key) == nil
+                && key.bytes.withUnsafeBytes { store.evictionLimit(of: $0, Partition(of: key)) }
+                    == nil
+        }
+    }
+
+    private func hasSettledChunk(_ root: Record) -> Bool {
+        let settled = max(
+            horizons[Partition(of: root.key)].stable,
+            WithheldRecords.settled(before: root.version.clock))
+        return root.chunkKeys.contains { store.find($0).map { $0.clock <= settled } ?? false }
+    }
+
+    private func hasChunks(of root: Record) -> Bool {
+        root.chunkKeys.allSatisfy { store.find($0)?.isTombstone == false }
+    }
+}
+
+extension RecordView {
+    var isChunkTombstone: Bool {
+        isTombstone && InternalKey.contains(key) && InternalKey.parseChunk(Array(key)) != nil
     }
 }

@@ -192,3 +192,301 @@ extension LocalReplica {
         return reply.state
     }
 }
+
+/// Synchronous reads and writes for the cases that need no other owner.
+extension LocalReplica {
+    /// The result of trying to serve a read from the local replica alone.
+    package enum LocalRead {
+        case value(RecordView)
+        case absent
+        /// The local replica is not enough; the caller must start a coordinated read.
+        case needsCoordinator
+    }
+
+    /// Reads a key if the consistency level needs no other owner. The returned record is valid
+    /// until the next read or mutation of the store.
+    package mutating func readLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?,
+        _ context: inout NodeContext
+    ) -> LocalRead {
+        guard Key.isValid(key),
+            canReadLocally(partition, level ?? context.configuration.readConsistency, context)
+        else { return .needsCoordinator }
+        if promises.isLocked(hash),
+            level ?? context.configuration.readConsistency != .one
+        {
+            return .needsCoordinator
+        }
+        guard let record = load(key, hash, &context), record.isLive(at: context.now.wall) else {
+            // `load` may have found a corrupt record and started recovery, so check again.
+            guard canReadLocally(partition, level ?? context.configuration.readConsistency, context)
+            else {
+                return .needsCoordinator
+            }
+            context.countRequest(for: key)
+            context.metrics.misses += 1
+            return .absent
+        }
+        context.countRequest(for: key)
+        context.metrics.hits += 1
+        return .value(record)
+    }
+
+    /// Whether the local replica alone satisfies the consistency level.
+    private func canReadLocally(
+        _ partition: Partition, _ level: Consistency, _ context: borrowing NodeContext
+    ) -> Bool {
+        if context.isSoleOwner { return true }
+        return
+            (level == .one && !context.isJoint(partition)
+            || context.isUnreplicated(partition) && context.time.isKnown)
+            && context.isOwner(of: partition) && partitions.countsForQuorum(partition)
+    }
+
+    /// Whether a GET or SET accesses the store immediately, so that prefetching pays off. Otherwise
+    /// the access happens after other owners have replied.
+    package func accessesStoreImmediately(
+        readingAt level: Consistency?, _ context: borrowing NodeContext
+    )
+        -> Bool
+    {
+        context.routes.maxOwnerCount <= 1 || store.hasLargeRecords
+            || (level ?? context.configuration.readConsistency) == .one
+    }
+
+    /// The result of trying to apply a write to the local replica alone.
+    package enum LocalWrite {
+        case written
+        case overloaded
+        case needsCoordinator
+    }
+
+    /// Writes a value if this node is the only owner of the key.
+    package mutating func writeLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
+        value: UnsafeRawBufferPointer, contentType: ContentType = .bytes, expiry: WallTime?,
+        level: Consistency?, _ context: inout NodeContext
+    ) -> LocalWrite {
+        guard Key.isValid(key), value.count <= context.limits.maxValueSize
+        else {
+            return .needsCoordinator
+        }
+        guard context.isSoleOwner else {
+            return writeSingleReplica(
+                key, partition, hash, value: value, contentType, expiry: expiry, &context)
+        }
+        let outcome = mergeAsSoleOwner(
+            key, hash, value: value, contentType, expiry: expiry, &context)
+        switch outcome {
+        case .accepted, .identical:
+            context.countRequest(for: key)
+            context.metrics.writes += 1
+            return .written
+        case .overloaded:
+            context.countRequest(for: key)
+            context.metrics.overloaded += 1
+            return .overloaded
+        // The stored version came from a clock ahead of ours. The general path retries with a
+        // higher version (rule W2).
+        case .superseded, .evicted, .conflictingValue: return .needsCoordinator
+        }
+    }
+
+    /// Writes all records of a transaction or none (docs/design/storage.md). The node must be the
+    /// only member of its cluster. Returns the reason if nothing was written.
+    mutating func writeLocally(
+        batch records: [Record], _ admission: WriteAdmission, _ context: inout NodeContext
+    ) -> Failure? {
+        let size = RecordStore.size(ofBatch: records)
+        guard size <= RecordStore.maxBatchSize else {
+            let cause = "transaction writes \(size) bytes, the limit is \(RecordStore.maxBatchSize)"
+            return Failure(.tooLarge, cause: cause, outcome: .notApplied)
+        }
+        let hashes = records.map { record in
+            record.key.bytes.withUnsafeBytes {
+                store.hash(of: $0, partition: Partition(of: record.key))
+            }
+        }
+        let isTooOld = zip(records, hashes).contains {
+            horizons.rejects($0.version.clock, in: $1.partition)
+        }
+        switch isTooOld ? nil : mergeAsSoleOwner(batch: records, hashes, admission) {
+        case .accepted?:
+            for (record, hash) in zip(records, hashes)
+            where record.kind == .value && blockedKeys.contains(hash) {
+                context.events.append(.awaitedKeyWritten(hash))
+            }
+            return nil
+        case .overloaded?:
+            context.metrics.overloaded += 1
+            return context.outOfSpace
+        case nil, .superseded?, .evicted?, .identical?, .conflictingValue?:
+            let cause = "conflict with a concurrent write to one of the transaction's keys"
+            return Failure(.conflict, cause: cause, outcome: .notApplied)
+        }
+    }
+
+    /// Writes the only replica of a key in a multi-node cluster. Other nodes can run atomic
+    /// commands on the key, so the record is checked as usual against Paxos promises and the
+    /// tombstone purge horizon.
+    private mutating func writeSingleReplica(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
+        value: UnsafeRawBufferPointer, _ contentType: ContentType, expiry: WallTime?,
+        _ context: inout NodeContext
+    ) -> LocalWrite {
+        guard context.isUnreplicated(partition), context.isOwner(of: partition),
+            partitions.countsForQuorum(partition), !promises.isLocked(hash),
+            context.time.canAssignVersions, value.count <= WritePath.maxFastPathValueSize
+        else { return .needsCoordinator }
+        let source = RecordWriter.Source(
+            key: key, version: context.clock.next(at: context.now.wall), kind: .value,
+            expiry: expiry, contentType: contentType, partition: partition, value: value)
+        let reply = withUnsafeTemporaryAllocation(byteCount: source.size, alignment: 8) { bytes in
+            let start = bytes.baseAddress.unsafelyUnwrapped
+            RecordWriter.write(source, at: start, withChecksum: false)
+            return merge(RecordView(start: start), hash, expected: nil, ballot: nil, &context)
+        }
+        // For any other reply, fall back to the general path, which assigns a new version.
+        guard reply == .accepted else { return .needsCoordinator }
+        context.countRequest(for: key)
+        context.metrics.writes += 1
+        return .written
+    }
+}
+
+/// Client reads that the local replica serves without contacting other owners.
+extension LocalReplica {
+    /// Answers a get, or returns nil if it needs another owner or the disk.
+    package mutating func readImmediately(
+        _ key: Key, level: Consistency?, atLeast: Version?, _ context: inout NodeContext
+    ) -> Entry?? {
+        let partition = Partition(of: key)
+        guard context.isOwner(of: partition) else { return nil }
+        return key.bytes.withUnsafeBytes { bytes -> Entry?? in
+            let hash = store.hash(of: bytes, partition: partition)
+            if store.hasColdValues,
+                !store.nonResidentValues(of: [RecordStore.Prefetch(hash, for: .value)])
+                    .isEmpty
+            {
+                return nil
+            }
+            if let atLeast, store.find(bytes, hash)?.version ?? .zero < atLeast {
+                return nil
+            }
+            switch readLocally(bytes, partition, hash, level: level, &context) {
+            case .needsCoordinator: return nil
+            case .absent: return .some(nil)
+            case .value(let record):
+                return Entry(record, mayBeStale: !context.isUnreplicated(partition))
+            }
+        }
+    }
+
+    /// The number of live keys in the partitions of which this node is an established owner. The
+    /// records of others are still being copied or wait to be dropped.
+    package func ownedKeys(_ context: borrowing NodeContext) -> Int {
+        let unowned = Partition.all.filter { !context.isEstablishedOwner(of: $0) }
+        return unowned.reduce(store.liveKeys) { $0 - store.liveKeysOfAllDatabases(in: $1) }
+    }
+}
+
+/// Estimates of the work of atomic commands, from the local copy of their key.
+extension LocalReplica {
+    /// The bytes that a command with a `cost` copies or searches; 0 for any other command.
+    package func workSize(of command: AtomicCommand, on key: Key) -> Int {
+        guard let cost = command.cost else { return 0 }
+        let size = store.hasLargeRecords || store.chunks > 0 ? roughSize(of: key) : 0
+        guard case .rewrite(let minSize) = cost else { return size }
+        return min(max(size, minSize), Record.maxValueSize)
+    }
+
+    /// The memory that a command takes if it writes a large string: the value, its record and the
+    /// frames for two peers.
+    package func writeMemory(of command: AtomicCommand, on key: Key) -> Int {
+        guard case .rewrite? = command.cost else { return 0 }
+        let size = workSize(of: command, on: key)
+        return size < MemoryBudget.largeSize ? 0 : 4 * size
+    }
+
+    /// Returns whether a command should wait for a `TimeSlice` that is not over.
+    package func mayBeSlow(_ command: AtomicCommand, on key: Key) -> Bool {
+        var size = max(command.size, roughSize(of: key))
+        for part in command.batchedCommands ?? [command] {
+            size = max(size, workSize(of: part, on: key))
+        }
+        return command.isScript || command.hasComplexPath || size > TimeSlice.quickSize
+    }
+
+    /// Returns whether a command would pad its string by more than this replica can store.
+    func lacksSpace(for command: AtomicCommand, on key: Key, _ context: borrowing NodeContext)
+        -> Bool
+    {
+        guard case .rewrite(let size)? = command.cost, size >= MemoryBudget.largeSize,
+            size < context.clusterMaxValueSize, context.isOwner(of: Partition(of: key))
+        else { return false }
+        let growth = size - roughSize(of: key)
+        return growth >= MemoryBudget.largeSize && store.refuses(growth: growth)
+    }
+
+    /// The size of a value. That of a chunked collection is guessed from the length of its root.
+    private func roughSize(of key: Key) -> Int {
+        key.bytes.withUnsafeBytes { bytes in
+            let hash = store.hash(of: bytes, partition: Partition(of: key))
+            guard let record = store.find(bytes, hash) else { return 0 }
+            return record.valueLength * (record.contentType.isChunked ? 256 : 1)
+        }
+    }
+}
+
+/// The state of a replica that the runtime, the metrics and the simulator read.
+extension LocalReplica {
+    /// The ballot that this replica has promised for the key, if any.
+    package func promisedBallot(for key: Key) -> Version? {
+        promises.ballot(of: store.hash(of: key))
+    }
+
+    /// Whether this replica would tell a coordinator that it never held this version of the key.
+    package func deniesHaving(_ version: Version, of key: Key, _ context: borrowing NodeContext)
+        -> Bool
+    {
+        hasAccepted(version, on: key, Partition(of: key), context) == false
+    }
+
+    /// The longest time that any owned partition has been waiting for a purge of its tombstones.
+    package func purgeLag(_ context: borrowing NodeContext) -> Duration {
+        var oldest = context.now.wall
+        for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
+            guard let earliest = store.earliestPurge(in: partition) else { continue }
+            oldest = min(oldest, max(earliest, horizons[partition].stable).wall)
+        }
+        return context.now.wall - oldest
+    }
+
+    /// The timestamp up to which this replica rejects writes to the partition (rule T2).
+    package func purgeHorizon(of partition: Partition) -> HybridTimestamp {
+        horizons[partition].limit
+    }
+
+    /// The timestamp up to which all owners of the partition have agreed on its records (rule T4).
+    package func stablePoint(of partition: Partition) -> HybridTimestamp {
+        horizons[partition].stable
+    }
+
+    /// Whether `drainLog` has anything to write.
+    package var hasUnpersisted: Bool {
+        store.hasUnpersisted || !horizons.unpersisted.isEmpty
+            || persistence.hasUnloggedEvictions(store)
+    }
+
+    /// Whether a checkpoint is worth writing: it would allow log files to be deleted, or the
+    /// checkpoint on disk is out of date.
+    package func wantsCheckpoint(_ context: borrowing NodeContext) -> Bool {
+        if store.hasFreed { return true }
+        return persistence.wantsCheckpoint(isComplete: isComplete(context))
+    }
+
+    /// Whether a checkpoint must be written at once.
+    package func needsCheckpoint(_ context: borrowing NodeContext) -> Bool {
+        persistence.needsCheckpoint(isComplete: isComplete(context))
+    }
+}

@@ -109,7 +109,7 @@ extension LocalReplica {
         }
     }
 
-    mutating func recordSuperseded(_ version: Version) { store.recordSuperseded(version) }
+    private mutating func recordSuperseded(_ version: Version) { store.recordSuperseded(version) }
 
     /// Merges a record that anti-entropy or recovery copied from another owner.
     mutating func merge(
@@ -232,7 +232,7 @@ extension LocalReplica {
 // Promises.
 extension LocalReplica {
     /// Makes and logs a Paxos promise. Returns false if a higher one exists or the log is full.
-    mutating func recordPromise(
+    private mutating func recordPromise(
         _ promise: PaxosPrepareMessage, on key: Key, _ hash: KeyHash,
         _ context: borrowing NodeContext
     ) -> Bool {
@@ -369,7 +369,7 @@ extension LocalReplica {
         store.compactForLogSpace(minDeadBytes: minDeadBytes)
     }
 
-    mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
+    private mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
 
     /// Evicts a key that another owner has evicted.
     mutating func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version) {
@@ -490,5 +490,535 @@ extension LocalReplica {
 
     mutating func removeWithoutTombstone(_ record: Record, _ hash: KeyHash) {
         record.key.bytes.withUnsafeBytes { _ = store.remove($0, hash, ifVersion: record.version) }
+    }
+}
+
+/// Merges writes into the local replica and builds the replies. The same rules apply whether this
+/// node or another one coordinates the write.
+extension LocalReplica {
+    /// Handles a write that this node coordinates and stores last, if a newer version has arrived
+    /// meanwhile. Turns the rejection into an acknowledgement (applied, then overwritten), unless
+    /// the partition is recovering or an atomic command may have read the key in between.
+    private mutating func resolveOwnWrite(
+        _ reply: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash,
+        _ context: borrowing NodeContext
+    ) -> WriteCoordinator.Reply {
+        switch reply {
+        case .superseded, .supersededMayHaveHeld: break
+        default: return reply
+        }
+        guard partitions.countsForQuorum(record.partition),
+            record.clock > partitions.recoveredAt,
+            hasHistory(at: record.clock, in: record.partition, context),
+            !promises.mayHaveSkipped(record.version, of: hash)
+        else { return reply }
+        recordSuperseded(record.version)
+        return acknowledgement(of: record.version, hash)
+    }
+
+    /// Validates and merges an encoded record, with the same checks as for a write from a peer.
+    mutating func merge(
+        _ record: [UInt8], expected: Version?, ballot: Version? = nil,
+        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        var record = record
+        if context.configuration.plantedBugs.contains(.equalVersionDifferentBytes) {
+            Self.corruptValue(&record)
+        }
+        return record.withUnsafeBytes { bytes in
+            guard let view = RecordView.validated(bytes, checkingCRC: false) else {
+                return .refused(.badRequest)
+            }
+            // Apply the same clock skew check as the other owners do (rule V3).
+            guard context.clock.observe(view.version.clock, at: context.now.wall) else {
+                return .refused(.clockSkew)
+            }
+            return merge(
+                view, store.hash(of: view), expected: expected, ballot: ballot,
+                admission: admission, isWeak: isWeak, &context)
+        }
+    }
+
+    /// Merges the record of a write that this node coordinates.
+    mutating func merge(_ write: PendingWrite, _ context: inout NodeContext)
+        -> WriteCoordinator.Reply
+    {
+        merge(
+            write.record, expected: write.expected, ballot: write.ballot,
+            admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, &context)
+    }
+
+    /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.
+    private static func corruptValue(_ record: inout [UInt8]) {
+        let value = record.withUnsafeBytes { RecordView(start: $0.baseAddress!).valueStart }
+        guard let end = record.lastIndex(of: UInt8(ascii: "\n")), end > value else { return }
+        record[end - 1] ^= 1
+    }
+
+    /// Stores a write that this node coordinates, after the other owners have accepted it. Its
+    /// version was above all local versions when assigned, so a newer stored version must have
+    /// arrived later. In that case the write counts as applied and then overwritten, unless an
+    /// atomic command may have read the key in between (rule W2).
+    mutating func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
+        -> WriteCoordinator.Reply
+    {
+        let reply = merge(record, hash, expected: nil, ballot: nil, &context)
+        return resolveOwnWrite(reply, record, hash, context)
+    }
+
+    mutating func mergeOwn(_ write: PendingWrite, _ context: inout NodeContext)
+        -> WriteCoordinator.Reply
+    {
+        let reply = merge(write, &context)
+        guard write.ballot == nil, write.coordinator.kind == .new, !write.hasReplied else {
+            return reply
+        }
+        return write.record.withUnsafeBytes { bytes in
+            let view = RecordView(start: bytes.baseAddress!)
+            return resolveOwnWrite(reply, view, store.hash(of: view), context)
+        }
+    }
+
+    /// Whether the version was once stored here and then replaced or removed. Nil if that is no
+    /// longer known, or if the answer cannot stand for an owner that the partition has lost.
+    func wasStored(
+        _ version: Version, in partition: Partition, isFromThisBoot: Bool = false,
+        _ context: borrowing NodeContext
+    ) -> Bool? {
+        guard hasHistory(at: version.clock, in: partition, context),
+            version >= promises.provisionalLimit
+        else { return nil }
+        return store.wasStored(version, isFromThisBoot: isFromThisBoot)
+    }
+
+    /// Whether no former owner of the partition can have counted towards a quorum for a write with
+    /// this timestamp that this replica does not know of (rule M6).
+    private func hasHistory(
+        at timestamp: HybridTimestamp, in partition: Partition, _ context: borrowing NodeContext
+    ) -> Bool {
+        moves.historyStart(of: partition).map { timestamp > $0 } ?? true
+            || context.topology?.move(of: partition)?.destination == context.id
+            || context.configuration.plantedBugs.contains(.nodeWideHistory)
+    }
+
+    /// Returns the reply to a write when a newer version is stored. If this replica held the
+    /// write's version before, the write has been applied and is acknowledged (rule W2).
+    private func supersededReply(
+        _ record: RecordView, by newer: Version, _ context: borrowing NodeContext
+    )
+        -> WriteCoordinator.Reply
+    {
+        switch wasStored(record.version, in: record.partition, context) {
+        case true? where !partitions.countsForQuorum(record.partition): .acceptedWhileRecovering
+        // The newer record may be one that recovery brought back. It was then committed before this
+        // write began, and the replica would have rejected the write had it not lost the record.
+        case true?
+        where context.now.instant < partitions.recoveryWritesDeadline
+            && !record.version.isReadModifyWrite:
+            .supersededMayHaveHeld(newer)
+        case true?: acknowledgement(of: record.version, store.hash(of: record))
+        case false?: .superseded(newer)
+        // The store's history does not show whether it ever held this version. In a one-node
+        // cluster it cannot have, because no other node could have sent it the write.
+        case nil: context.isSoleOwner ? .superseded(newer) : .supersededMayHaveHeld(newer)
+        }
+    }
+
+    /// Returns the reply to a write that is rejected as too old: its timestamp is at or below
+    /// `limit`, up to which tombstones may have been purged or the key may have been evicted.
+    private func belowLimitReply(
+        _ record: RecordView, upTo limit: HybridTimestamp, _ context: borrowing NodeContext
+    )
+        -> WriteCoordinator.Reply
+    {
+        switch supersededReply(record, by: .upperBound(limit), context) {
+        case .superseded: .belowHorizon(limit, wasNeverHeld: true)
+        case .supersededMayHaveHeld: .belowHorizon(limit, wasNeverHeld: false)
+        case let ack: ack
+        }
+    }
+
+    /// Counts and logs a record that has the stored version but a different value, which violates
+    /// version uniqueness (rule V2). The stored value is kept.
+    private func reportVersionReuse(_ record: RecordView, _ context: inout NodeContext) {
+        context.metrics.versionsReused += 1
+        context.log(
+            .error, "version-reused",
+            ["partition": .count(record.partition.number), "version": .of(record.version)])
+    }
+
+    /// Whether a write at or below the purge horizon repeats the stored version, or evicts it at a
+    /// time after the horizon (docs/design/deletion.md).
+    private func mayPassHorizon(_ record: RecordView, _ hash: KeyHash) -> Bool {
+        let stored = store.find(record.key, hash)?.version
+        return stored == record.version
+            || record.isTombstone && stored?.afterEviction == record.version
+                && !record.isPurgeable(behind: horizons.horizon(of: hash.partition))
+    }
+
+    /// Merges the tombstone of an eviction under `volatile-s3fifo`.
+    @discardableResult
+    mutating func merge(
+        evictionOf key: UnsafeRawBufferPointer, _ version: Version, at time: WallTime,
+        _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        var tombstone = Record.tombstone(Key(Array(key)), version)
+        tombstone.expiry = time
+        return merge(tombstone.encoded(), expected: nil, &context)
+    }
+
+    /// Returns the reply to a write that is too old to accept, because tombstones up to its
+    /// timestamp may have been purged, and whose version is not already stored (rule T2).
+    private mutating func belowHorizonReply(
+        _ record: RecordView, _ hash: KeyHash, expected: Version?, _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        let stored = store.find(record.key, hash)?.version
+        // The owners have agreed that this version is deleted, and have purged it. A read repair of
+        // the same version can treat it as stored.
+        if stored == nil, expected == record.version,
+            record.isPurgeable(behind: horizons[record.partition].stable)
+        {
+            return partitions.countsForQuorum(record.partition)
+                ? .accepted : .acceptedWhileRecovering
+        }
+        let horizon = horizons.horizon(of: record.partition)
+        // Read repair omits the time of an eviction, and a notice can be late.
+        if record.isTombstone, stored?.afterEviction == record.version {
+            let time = horizon.wall + .milliseconds(1)
+            return merge(evictionOf: record.key, record.version, at: time, &context)
+        }
+        context.metrics.tombstoneGC.rejectedWrites += 1
+        if let stored, stored.clock > horizon {
+            return supersededReply(record, by: stored, context)
+        }
+        return belowLimitReply(record, upTo: horizon, context)
+    }
+}
+
+/// Applies purge horizons from GC rounds and from peers, which attach them to every record transfer
+/// (rules T2–T5).
+extension LocalReplica {
+    /// Purges the tombstones up to `limit`, after all participants of a round have been found to
+    /// hold the same records up to there.
+    package mutating func completePurgeRound(
+        _ partition: Partition, upTo limit: HybridTimestamp, _ context: inout NodeContext
+    ) {
+        guard context.isOwner(of: partition), let purged = purge(partition, upTo: limit) else {
+            return
+        }
+        context.metrics.tombstoneGC.purged += UInt64(purged)
+    }
+
+    mutating func adoptHorizon(_ horizons: HorizonList, _ context: inout NodeContext) {
+        for (partition, horizon) in horizons.entries {
+            adoptHorizon(horizon, of: partition, &context)
+        }
+    }
+
+    /// Raises the local purge horizon to a peer's. If the peer has purged tombstones in a GC round
+    /// that this replica did not take part in, the replica was excluded or has lost its data since.
+    /// Its records from before that purge may have been deleted elsewhere, so it drops them and
+    /// recovers the partition.
+    ///
+    /// - Returns: true if the partition was reset in this way.
+    @discardableResult
+    mutating func adoptHorizon(
+        _ horizon: PurgeHorizon, of partition: Partition, _ context: inout NodeContext
+    )
+        -> Bool
+    {
+        guard stores(partition, context), context.clock.observe(horizon.limit, at: context.now.wall)
+        else { return false }
+        raiseHorizon(of: partition, to: horizon.limit)
+        guard horizon.stable > horizons[partition].stable else { return false }
+        if let purged = purge(partition, upTo: horizon.stable) {
+            context.metrics.tombstoneGC.purged += UInt64(purged)
+            return false
+        }
+        if store.keyChanges.journal != nil { context.events.append(.journalBypassed(partition)) }
+        let isInSync = state(of: partition, context).countsForQuorum
+        // An in-sync replica must recover even if it had no records to drop, because it may lack
+        // records that the others agreed on.
+        guard reset(partition, upTo: horizon.stable, evenIfEmpty: isInSync) else { return false }
+        context.metrics.tombstoneGC.partitionResets += 1
+        let wasRecovered = recoveringCount == 0
+        partitions.beginRecovery(of: partition)
+        moves.restart(partition)
+        context.events.append(.partitionReset(partition))
+        if wasRecovered, recoveringCount > 0 {
+            context.log(
+                .warning, "resync-required",
+                [
+                    "hint": .text(
+                        "this node missed a tombstone purge or a flush and must copy the"
+                            + " affected partitions again")
+                ])
+            context.events.append(.metadataChanged)
+        }
+        return true
+    }
+}
+
+/// The Paxos acceptor role of a replica, for atomic commands and transactions (rule C2).
+extension LocalReplica {
+    /// Handles Paxos phase 1, and returns false if the ballot is rejected. The ballot's timestamp
+    /// must be above the key's version and the purge horizon, so that it can also serve as a
+    /// fencing token. A recovering replica or a non-owner returns true without promising, because
+    /// its read reply does not count.
+    mutating func handlePrepare(
+        _ promise: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
+        _ context: inout NodeContext
+    ) -> Bool {
+        guard context.isOwner(of: partition) else { return true }
+        let hash = store.hash(of: key, partition: partition)
+        let stored = readReply(key, store.read(key, hash), partition, context).version
+        return handlePrepare(promise, on: Key(Array(key)), hash, holding: stored, &context)
+    }
+
+    /// Handles Paxos phase 1 on an owner whose read reply for the key has the version `stored`.
+    mutating func handlePrepare(
+        _ promise: PaxosPrepareMessage, on key: Key, _ hash: KeyHash, holding stored: Version,
+        _ context: inout NodeContext
+    ) -> Bool {
+        let ballot = promise.ballot
+        // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
+        let firstBallot = promise.transaction?.ballot ?? ballot
+        guard context.clock.observe(ballot.clock, at: context.now.wall),
+            !flushFences.isRaised(at: context.now.instant), ballot.clock > stored.clock,
+            firstBallot.clock > horizons.horizon(of: hash.partition)
+        else { return false }
+        guard partitions.countsForQuorum(hash.partition) else { return true }
+        guard !context.configuration.plantedBugs.contains(.forgottenPromises) else { return true }
+        return recordPromise(promise, on: key, hash, context)
+    }
+
+    /// Returns the reply to a write whose version this replica holds or has held.
+    @inline(__always)
+    func acknowledgement(of version: Version, _ hash: KeyHash) -> WriteCoordinator.Reply {
+        guard partitions.countsForQuorum(hash.partition) else { return .acceptedWhileRecovering }
+        guard !promises.isEmpty else { return .accepted }
+        if version < promises.provisionalLimit, promises.isProvisional(version, of: hash) {
+            return .acceptedWhileRecovering
+        }
+        return promises.hasIntent(below: version, of: hash) ? .acceptedWhileLocked : .accepted
+    }
+
+    /// Whether a new plain write waits for a round, which such writes could otherwise starve. The
+    /// wait is short, so that a write does not depend on the proposer (rule C3).
+    private func holdsBack(
+        _ record: RecordView, _ hash: KeyHash, isWeak: Bool, _ context: borrowing NodeContext
+    ) -> Bool {
+        !record.version.isReadModifyWrite
+            && promises.holdsBackWrites(
+                to: hash, isWeak: isWeak, after: context.now.instant - context.timeouts.retry)
+            && store.find(record.key, hash)?.version ?? .zero < record.version
+    }
+
+    /// Releases a ballot's promise on all replicas, because its proposer will not write under it.
+    ///
+    /// - Parameter willRetry: Whether plain writes should go on waiting for the next ballot.
+    mutating func releaseEverywhere(
+        _ ballot: Version?, on key: Key, willRetry: Bool = false, _ context: inout NodeContext
+    ) {
+        guard let ballot else { return }
+        let message = PromiseReleaseMessage(ballot: ballot, key: key, willRetry: willRetry)
+        for owner in context.topology?.owners(of: Partition(of: key)) ?? []
+        where owner != context.id {
+            _ = context.send(message, context.nextID(), to: owner)
+        }
+        release(message, context)
+    }
+
+    /// Returns the reply to a record that a promise blocks, or nil if it can be merged normally.
+    ///
+    /// A proposer's read repair passes its own promise, but not one that it has preempted. Once the
+    /// promise is overdue, the reply names the proposer's ballot, under which it must write the
+    /// value instead (C2). That is the last resort, because it hides the outcome from the writer.
+    func promiseRejection(
+        _ record: RecordView, _ hash: KeyHash, promising promise: Version, to ballot: Version?
+    ) -> WriteCoordinator.Reply? {
+        guard record.version < promise,
+            ballot != promise || promises.hasPreemptedBallot(above: record.version, of: hash),
+            store.find(record.key, hash)?.version ?? .zero < record.version
+        else { return nil }
+        let isOverdue = promises.reports(of: hash) > 0
+        return ballot == promise && isOverdue && partitions.countsForQuorum(hash.partition)
+            ? .supersededMayHaveHeld(promise) : .promised
+    }
+
+    /// Makes a promise that counts towards a quorum, and returns the key's version. Returns nil if
+    /// the prepare is rejected or has to wait, or if this replica is recovering or not an owner.
+    mutating func promise(
+        _ prepare: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        sharing keyStorage: Key? = nil, _ context: inout NodeContext
+    ) -> Version? {
+        guard context.isOwner(of: hash.partition), !mustWait(prepare, hash) else { return nil }
+        let reply = readReply(key, store.read(key, hash), hash.partition, context)
+        guard !reply.isRecovering,
+            handlePrepare(
+                prepare, on: keyStorage ?? Key(Array(key)), hash, holding: reply.version, &context)
+        else { return nil }
+        return reply.version
+    }
+
+    /// Handles Paxos phase 2 for a record whose version is its ballot.
+    ///
+    /// - Parameter replies: The replies to forwarded commands. The proposer does not cache its own.
+    mutating func accept(
+        _ record: RecordView, _ hash: KeyHash, _ admission: WriteAdmission,
+        replies: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
+        _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        guard context.clock.observe(record.clock, at: context.now.wall) else {
+            return .refused(.clockSkew)
+        }
+        replyCache.store(replies, of: record.version, now: context.now.instant)
+        return merge(
+            record, hash, expected: nil, ballot: record.version, admission: admission, &context)
+    }
+}
+
+/// The replica's side of outcome recovery, which determines whether a forwarded atomic command was
+/// applied after its proposer failed to reply.
+extension LocalReplica {
+    package mutating func handleOutcomeQuery(
+        _ message: ForwardedCommandOutcomeQuery, for peer: NodeID, epoch: UInt64,
+        _ context: borrowing NodeContext
+    ) -> OutcomeReply {
+        let id = ForwardedCommandID(node: peer, requestID: message.requestID)
+        let partition = Partition(of: message.key)
+        guard context.isOwner(of: partition), partitions.countsForQuorum(partition),
+            context.admits(epoch: epoch, for: partition)
+        else {
+            return .unknown
+        }
+        let cached = replyCache.reply(to: id)
+        guard let version = max(cached?.version ?? .zero, message.version ?? .zero).nonZero else {
+            let isKnown =
+                replyCache.isComplete(after: message.forwardedAt)
+                && hasHistory(at: message.forwardedAt, in: partition, context)
+            return isKnown ? .rejected : .unknown
+        }
+        guard let isAccepted = hasAccepted(version, on: message.key, partition, context) else {
+            return .unknown
+        }
+        guard isAccepted else { return .rejected }
+        return .accepted(
+            version, response: version == cached?.version ? cached?.response ?? [] : [])
+    }
+
+    /// Whether this replica stores or has stored the version; nil if its version history no longer
+    /// covers it.
+    func hasAccepted(
+        _ version: Version, on key: Key, _ partition: Partition, _ context: borrowing NodeContext
+    ) -> Bool? {
+        store.find(key)?.version == version && version >= promises.provisionalLimit
+            ? true : wasStored(version, in: partition, context)
+    }
+
+}
+
+extension Version {
+    fileprivate var nonZero: Version? { self == .zero ? nil : self }
+}
+
+/// Replication of evictions. The first reachable owner of a partition decides what to evict and
+/// notifies the others (rule E1). Following a notice is always safe, because a replica remembers
+/// the versions that it has evicted.
+extension LocalReplica {
+    /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
+    /// owner.
+    package mutating func sendEvictionNotices(_ context: inout NodeContext) {
+        guard store.hasEvictionNotices else { return }
+        var batches: [NodeID: [UInt8]] = [:]
+        takeEvictionNotices().withUnsafeBytes { bytes in
+            var remaining = bytes
+            while let (key, _, _, size) = PeerEvictionNotice.first(of: remaining) {
+                for owner in context.topology?.owners(of: Slot(of: key.bytes).partition) ?? []
+                where owner != context.id {
+                    batches[owner, default: []] += remaining.prefix(size)
+                }
+                remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
+            }
+        }
+        for (owner, batch) in batches.sorted(by: { $0.key < $1.key }) {
+            context.sendEvictionNotices(batch, to: owner)
+        }
+    }
+
+    /// Applies the `PeerEvictionNotice`s that another owner sent. Returns false at the first
+    /// malformed notice; the notices before it remain applied.
+    package mutating func handleEvict(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: inout NodeContext
+    ) -> Bool {
+        var remaining = body
+        while !remaining.isEmpty {
+            guard let (key, version, expiry, size) = PeerEvictionNotice.first(of: remaining) else {
+                return false
+            }
+            let partition = Slot(of: key.bytes).partition
+            if context.isOwner(of: partition),
+                context.topology?.isOwner(peer, of: partition) == true,
+                context.clock.observe(version.clock, at: context.now.wall)
+            {
+                if let expiry {
+                    merge(evictionOf: key, version, at: expiry, &context)
+                } else {
+                    evict(key, store.hash(of: key, partition: partition), upTo: version)
+                }
+            }
+            remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
+        }
+        return true
+    }
+}
+
+extension NodeContext {
+    /// Sends encoded eviction notices, best effort. An unreachable owner learns of the evictions
+    /// through anti-entropy.
+    mutating func sendEvictionNotices(_ notices: [UInt8], to owner: NodeID) {
+        guard !notices.isEmpty else { return }
+        _ = send(.evict, nextID(), notices, to: owner)
+    }
+}
+
+extension NodeConfiguration {
+    /// Returns the empty store of a node that starts with this topology.
+    package func makeStore(in topology: Topology?, spills: Bool, seed: UInt64) -> RecordStore {
+        var settings = StoreConfiguration(
+            memoryLimit: limits.maxMemory,
+            evicts: limits.eviction != .noeviction, spills: spills,
+            evictionHistorySize: limits.evictionHistorySize,
+            seed: seed)
+        settings.evictsOnlyExpiring = settings.evicts && limits.eviction == .volatileS3fifo
+        settings.compression = limits.valueCompression.mode
+        if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
+        var store = RecordStore(configuration: settings)
+        // Eviction affects the other owners, so it waits until their settings are known.
+        if topology.map({ $0.maxOwnersPerPartition > 1 }) ?? !seeds.isEmpty {
+            store.setEvictionMode(.paused)
+        }
+        return store
+    }
+}
+
+/// Recovery from corrupt records.
+extension LocalReplica {
+    /// Starts recovery of a partition that has lost acknowledged records. Until recovery completes,
+    /// the partition counts towards no quorum (rule R5).
+    mutating func markDataLost(_ partition: Partition, _ context: inout NodeContext) {
+        partitions.beginRecovery(of: partition)
+        moves.restart(partition)
+        context.events.append(.dataLost)
+    }
+
+    /// Starts the recovery of partitions from which corrupt records were dropped.
+    mutating func recover(_ corrupt: [Partition], _ context: inout NodeContext) {
+        context.metrics.antiEntropy.corruptRecords += UInt64(corrupt.count)
+        for partition in corrupt {
+            context.log(.error, "record-corrupt", ["partition": .count(partition.number)])
+            context.markDirty(partition)
+            markDataLost(partition, &context)
+        }
     }
 }

@@ -1,5 +1,7 @@
 package import GrepvineDistCore
 package import GrepvineGossip
+import GrepvineStorage
+import GrepvineTransport
 
 /// Forms a new cluster, or finds and joins an existing one (rule P5).
 ///
@@ -10,20 +12,20 @@ package struct ClusterFormation {
     package var generator: SeededGenerator
     /// Hash of the IDs of all visible nodes without a topology; 0 until the expected number is
     /// visible. Nodes that gossip the same hash see one another.
-    var view: UInt64 = 0
+    private(set) var view: UInt64 = 0
     /// When the topology was last requested from each peer.
-    var lastPullAt: [NodeID: Instant] = [:]
+    private var lastPullAt: [NodeID: Instant] = [:]
     /// The topology of a cluster that was formed without this node.
-    var foreignTopology: Topology?
+    private var foreignTopology: Topology?
     /// Whether the node is stopping because the cluster has removed it.
-    var isRemoved = false
+    private var isRemoved = false
     /// When enough nodes to form a cluster became visible.
-    var enoughNodesSince: Instant?
+    private var enoughNodesSince: Instant?
     /// The latest diagnoses of unresponsive seeds.
-    var seedDiagnoses: [SeedDiagnosis] = []
+    private var seedDiagnoses: [SeedDiagnosis] = []
     /// Whether the last logged status said that the cluster was formed without this node, and when
     /// to log the status again.
-    var statusLog: (isOutside: Bool, again: Instant)?
+    private var statusLog: (isOutside: Bool, again: Instant)?
 
     package init(generator: SeededGenerator) { self.generator = generator }
 
@@ -61,7 +63,7 @@ package struct ClusterFormation {
     }
 
     /// The initial members that this node does not see alive.
-    func missingInitialMembers(_ context: borrowing NodeContext) -> [String] {
+    private func missingInitialMembers(_ context: borrowing NodeContext) -> [String] {
         let names = context.gossip.members.filter { $0.liveness == .alive }.flatMap {
             [$0.name, ClientEndpoint.process(in: $0.metadata)]
         }
@@ -136,4 +138,353 @@ extension Member {
             weight: view.metadata.weight)
         process = ClientEndpoint.process(in: view.metadata)
     }
+}
+
+/// Discovery and adoption of newer topologies (rule P4).
+extension ClusterFormation {
+    /// Whether `new` is a newer topology of this node's cluster that this node can adopt. A node
+    /// that it leaves out adopts it only after it has given up all of its partitions.
+    package mutating func accepts(_ new: Topology, _ context: inout NodeContext) -> Bool {
+        if let current = context.topology {
+            guard new.clusterID == current.clusterID else {
+                context.log(
+                    .error, "foreign-cluster",
+                    [
+                        "local_id": .text("\(current.clusterID)"),
+                        "remote_id": .text("\(new.clusterID)"),
+                    ])
+                return false
+            }
+            if new.epoch == current.epoch, new.digest != current.digest {
+                let hint =
+                    "a peer has another topology for this epoch, as after remove --force on both"
+                    + " sides of a network partition; stop the nodes of one side"
+                context.log(
+                    .error, "topology-diverged",
+                    ["epoch": .count(Int(clamping: new.epoch)), "hint": .text(hint)])
+            }
+            guard new.epoch > current.epoch else { return false }
+        } else if let known = foreignTopology, known.clusterID == new.clusterID,
+            known.epoch > new.epoch
+        {
+            // A member that lags behind may still list this node, which has left since.
+            return false
+        }
+        guard new.cluster == context.configuration.cluster else { return false }
+        guard new.position(of: context.id) == nil else { return true }
+        guard let current = context.topology else {
+            observeCluster(new, &context)
+            return false
+        }
+        guard current.partitions(ownedBy: context.id).isEmpty else {
+            stopAsRemoved(from: current, &context)
+            return false
+        }
+        return true
+    }
+
+    /// Stops a node whose partitions were reassigned while it was away. Its records stay on disk,
+    /// because they may be the last copy of partitions that the cluster has given up.
+    private mutating func stopAsRemoved(from topology: Topology, _ context: inout NodeContext) {
+        guard !isRemoved else { return }
+        isRemoved = true
+        let reason =
+            "node \(context.configuration.name) is no longer a member of cluster"
+            + " \(topology.cluster); to join again, start it with an empty data directory"
+        let wasLeaving = topology.member(context.id)?.state == .leaving
+        context.log(wasLeaving ? .info : .error, "member-removed", ["reason": .text(reason)])
+        context.effects.append(wasLeaving ? .shutDown : .halt(reason))
+    }
+
+    /// Replaces the topology by one that `accepts` has approved.
+    package mutating func adopt(
+        _ new: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let isFirst = context.topology == nil
+        context.topology = new
+        // A cluster that shrinks to one member changes this later; see `Node.tickRebalancing`.
+        context.isSoleOwner = new.members.count == 1 && (isFirst || context.isSoleOwner)
+        let isFirstBoot = new.member(context.id)?.bootEpoch == context.bootEpoch
+        if isFirst, isFirstBoot || new.members.count == 1 {
+            context.votes = context.votes ?? RegisterVotes()
+            context.topologyVerifiedAt = .start
+        }
+        if context.isSoleOwner { replica.partitions.endWaitForTime() }
+        self = ClusterFormation(generator: generator)
+        context.time.members = new.members.count { $0.state != .joining }
+        context.time.evaluate(at: context.now.instant)
+        context.persist()
+        context.log(
+            isFirst || new.plan == nil ? .info : .debug, "topology-adopted",
+            ["epoch": .count(Int(clamping: new.epoch)), "members": .count(new.members.count)])
+        context.gossip.pin(new.members.map(\.id))
+        context.gossip.restoreMembers(
+            new.members.map(Self.placeholderUpdate), now: context.now.instant)
+        if new.epoch > context.gossip.members.map(\.metadata.topologyEpoch).max() ?? 0 {
+            context.gossip.broadcast(
+                .topology, TopologyAnnouncement(new).encoded, now: context.now.instant)
+        }
+        context.updatePeers()
+        if !context.isSoleOwner, !replica.store.hasVersionHistory {
+            // Choose the timestamp after which this replica's history of overwritten versions is
+            // complete. A previous boot may have accepted timestamps that are still in the future
+            // (rule V3), but there was none if this boot formed or joined the cluster.
+            if isFirst, isFirstBoot {
+                replica.startHistory(after: HybridTimestamp(rawValue: 0))
+            } else if replica.partitions.hasTopology {
+                // This node was the only member until now, so it has seen every write.
+                replica.startHistory(after: context.clock.latest)
+            } else {
+                replica.startHistoryAfterRestart(context)
+            }
+        }
+    }
+
+    /// A membership update that marks a member as dead until gossip hears from it. Dead members are
+    /// still probed at their last address, so halves of a cluster that started apart find each
+    /// other (rule S3).
+    private static func placeholderUpdate(_ member: Member) -> MembershipUpdate {
+        MembershipUpdate(
+            id: member.id, name: member.name, address: member.address,
+            state: MemberState(bootEpoch: 0, incarnation: 0, liveness: .dead))
+    }
+
+    /// Requests the topology from each live member that gossips a newer one.
+    package mutating func pullNewerTopology(_ context: inout NodeContext) {
+        for member in context.gossip.members
+        where member.id != context.id && member.liveness == .alive {
+            let theirs = member.metadata.clusterID
+            guard theirs != NodeID.none else { continue }
+            if let topology = context.topology {
+                guard theirs == topology.clusterID, member.metadata.topologyEpoch > topology.epoch
+                else { continue }
+            }
+            pullTopology(from: member.id, &context)
+        }
+    }
+
+    package mutating func pullTopology(from peer: NodeID, _ context: inout NodeContext) {
+        let lastPull = lastPullAt[peer] ?? .start
+        guard context.peers[peer]?.isConnected == true,
+            context.now.instant >= lastPull + context.timeouts.retry
+        else { return }
+        lastPullAt[peer] = context.now.instant
+        _ = context.send(TopologyPullMessage(), context.nextID(), to: peer)
+    }
+
+    /// Allows an immediate new topology request to the peer, after it has replied or disconnected.
+    package mutating func stopWaiting(for peer: NodeID) { lastPullAt[peer] = nil }
+
+    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        if context.topology == nil {
+            pullNewerTopology(&context)
+        } else {
+            context.sendTopology(to: peer)
+        }
+    }
+
+    package mutating func linkDown(_ peer: NodeID) { stopWaiting(for: peer) }
+
+    /// Pulls the topology from a member that announces a newer epoch.
+    package mutating func onTopologyAnnouncement(
+        _ announcement: TopologyAnnouncement, from peer: NodeID, _ context: inout NodeContext
+    ) {
+        guard let topology = context.topology, announcement.clusterID == topology.clusterID,
+            announcement.epoch > topology.epoch
+        else { return }
+        pullTopology(from: peer, &context)
+    }
+
+    /// Refreshes the metadata that this node gossips about itself.
+    package func updateMetadata(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        var metadata = context.gossip.metadata
+        metadata.respPort = context.configuration.respPort
+        metadata.httpPort = context.configuration.httpPort
+        metadata.zone = context.configuration.zone
+        metadata.host = context.configuration.host
+        metadata.weight = context.configuration.weight
+        metadata.minProtocolVersion = ProtocolVersion.supported.lowerBound
+        metadata.maxProtocolVersion = ProtocolVersion.supported.upperBound
+        metadata.clusterID = context.topology?.clusterID ?? NodeID.none
+        metadata.topologyEpoch = context.topology?.epoch ?? 0
+        metadata.topologyDigest = context.topology?.digest ?? 0
+        metadata.extra = ClientEndpoint(context.configuration).extra(
+            process: context.configuration.process)
+        metadata.viewDigest = view
+        metadata.recovering = UInt16(
+            max(replica.recoveringCount, replica.partitions.waitsForTime ? 1 : 0))
+        guard metadata != context.gossip.metadata else { return }
+        context.gossip.update(metadata: metadata, now: context.now.instant)
+    }
+}
+
+extension Topology {
+    /// Returns the partitions whose owners have changed since an earlier topology.
+    package func partitionsChanged(since old: Topology) -> PartitionSet {
+        PartitionSet(
+            Partition.all.filter {
+                changedAt($0) > old.epoch || owners(of: $0) != old.owners(of: $0)
+            })
+    }
+}
+
+/// Member replacement. A node that finds a cluster formed without it replaces a dead member: the
+/// one named by `--replace`, or else the one with the same name (rule S1).
+///
+/// The node takes over the member's ID with a higher boot epoch and an empty store. It recovers
+/// from the other owners before it counts towards a quorum (rule R5), and messages from the
+/// previous boot are rejected.
+extension ClusterFormation {
+    /// Records the topology of a cluster that this node is not a member of.
+    private mutating func observeCluster(_ cluster: Topology, _ context: inout NodeContext) {
+        guard context.topology == nil else { return }
+        foreignTopology = cluster
+        // Probe the members that gossip has not heard from, so that a live one is not mistaken for
+        // dead.
+        context.gossip.restoreMembers(
+            cluster.members.map(Self.placeholderUpdate), now: context.now.instant)
+    }
+
+    /// The member that this node would replace, whether it is dead or alive.
+    func replacementTarget(_ context: borrowing NodeContext) -> Member? {
+        guard let members = foreignTopology?.members else { return nil }
+        for name in [context.configuration.replaces, context.configuration.name].compactMap(\.self)
+        {
+            // Prefer the gossiped name: a member that was replaced before may have a different name
+            // than the topology records.
+            let found =
+                members.first { context.gossip.member($0.id)?.name == name }
+                ?? members.first { $0.name == name }
+            if let found { return found }
+        }
+        return nil
+    }
+
+    /// The member that this node would replace, once it has been dead or departed for two gossip
+    /// probe intervals; nil until then.
+    private func replaceableMember(_ context: borrowing NodeContext) -> Member? {
+        let now = context.now.instant
+        guard let member = replacementTarget(context), let seen = context.gossip.member(member.id)
+        else {
+            return nil
+        }
+        // A member at this node's own address cannot still be running.
+        guard seen.address != context.configuration.address else { return member }
+        let isGone = seen.liveness == .dead || seen.liveness == .left
+        return isGone && seen.since + context.configuration.gossip.probeInterval * 2 <= now
+            ? member : nil
+    }
+
+    /// The state with which this node must restart to replace a dead member; nil if no member can
+    /// be replaced yet.
+    package func replacementState(_ context: inout NodeContext) -> PersistedNodeState? {
+        guard let member = replaceableMember(context) else { return nil }
+        let known = max(member.bootEpoch, context.gossip.member(member.id)?.bootEpoch ?? 0)
+        let started = UInt64(max(1, context.now.wall.milliseconds))
+        context.log(
+            .warning, "member-replaced",
+            [
+                "member": .text(context.gossip.member(member.id)?.name ?? member.name),
+                "id": .of(member.id),
+                "address": .of(context.gossip.member(member.id)?.address ?? member.address),
+                "by": .text(context.configuration.name),
+            ])
+        return PersistedNodeState(
+            id: member.id, bootEpoch: max(started, known + 1), topology: foreignTopology)
+    }
+}
+
+/// Status messages of a node without a topology, for `/readyz`, client errors and the log.
+extension ClusterFormation {
+    /// The error message for requests to a node without a topology.
+    package func notReadyMessage(_ context: borrowing NodeContext) -> String {
+        guard !context.configuration.staysOut else {
+            return "this node has left the cluster, and joins again only with another --join-id"
+        }
+        return "this node has not joined a cluster yet: \(statusMessage(context))"
+    }
+
+    /// Describes what the node is waiting for and what the operator can do about it.
+    func statusMessage(_ context: borrowing NodeContext) -> String {
+        if let cluster = foreignTopology { return nonMemberStatus(cluster, context) }
+        let silent = seedDiagnoses.map { "; \($0.seed): \($0.text)" }.joined()
+        guard let expected = context.configuration.expectedNodes else {
+            return "looking for cluster \(context.configuration.cluster) at its seeds" + silent
+        }
+        let missing = missingInitialMembers(context)
+        guard missing.isEmpty else {
+            return "looking for cluster \(context.configuration.cluster), or for"
+                + " \(missing.shortList) to form it" + silent
+        }
+        let seen = context.gossip.members.filter { $0.liveness == .alive }.map(\.name)
+        return "waiting until \(expected) nodes see one another; this one sees \(seen.count)"
+            + " (\(seen.shortList))" + silent
+    }
+
+    private func nonMemberStatus(_ cluster: Topology, _ context: borrowing NodeContext) -> String {
+        let configuration = context.configuration
+        if let replaced = replacementTarget(context), let seen = context.gossip.member(replaced.id)
+        {
+            let member = "\(seen.name) at \(seen.address)"
+            guard seen.liveness == .alive else {
+                return "about to replace the dead member \(member)"
+            }
+            return
+                "node \(configuration.name) at \(configuration.address) is waiting to"
+                + " replace member \(member), which is still alive; stop that member, or"
+                + " give this node a different name"
+        }
+        let down = cluster.members.filter { context.gossip.member($0.id)?.liveness != .alive }
+            .map { context.gossip.member($0.id)?.name ?? $0.name }
+        let prefix =
+            "cluster \(cluster.cluster) has no member called \(configuration.name)"
+        guard configuration.replaces == nil else {
+            return "\(prefix), and has no member to replace of the name given with --replace"
+                + (down.isEmpty ? "" : " (down: \(down.shortList))")
+        }
+        let waiting =
+            cluster.plan == nil
+            ? "waiting to be admitted (see grepvine topology)"
+            : "waiting for its current rebalance to finish"
+        guard !down.isEmpty else { return "\(prefix); \(waiting)" }
+        return "\(prefix); \(waiting); to replace a lost member instead, start this node with"
+            + " --replace NAME (down: \(down.shortList))"
+    }
+
+    /// Logs the status every 30 seconds, after diagnosing any unresponsive seeds. The first warning
+    /// comes after 10 seconds, or immediately if this node cannot join the cluster it has found.
+    package mutating func logStatusIfDue(_ context: inout NodeContext) {
+        let isOutside = foreignTopology != nil
+        if statusLog?.isOutside != isOutside {
+            let delay = isOutside && !wantsToJoin(context) ? Duration.zero : .seconds(10)
+            statusLog = (isOutside, context.now.instant + delay)
+        }
+        guard let again = statusLog?.again, again <= context.now.instant else { return }
+        statusLog = (isOutside, context.now.instant + .seconds(30))
+        let silent = isOutside ? [] : context.gossip.unreachableSeeds
+        guard silent.isEmpty else { return context.effects.append(.diagnoseSeeds(silent)) }
+        onSeedsDiagnosed([], &context)
+    }
+
+    /// Logs the status together with the diagnoses of unresponsive seeds.
+    package mutating func onSeedsDiagnosed(
+        _ diagnoses: [SeedDiagnosis], _ context: inout NodeContext
+    ) {
+        guard context.topology == nil else { return }
+        self.seedDiagnoses = []
+        let name =
+            foreignTopology != nil
+            ? "not-a-member" : context.gossip.isIsolated ? "seeds-unreachable" : "no-cluster-yet"
+        var event = LogEvent(.warning, name, ["hint": .text(statusMessage(context))])
+        event.fields += diagnoses.map {
+            LogEvent.Field(name: "\($0.seed)", value: .text($0.text))
+        }
+        self.seedDiagnoses = diagnoses
+        context.effects.append(.log(event))
+    }
+}
+
+extension [String] {
+    /// The first eight names, comma-separated, for use in messages.
+    package var shortList: String { prefix(8).joined(separator: ", ") + (count > 8 ? ", …" : "") }
 }

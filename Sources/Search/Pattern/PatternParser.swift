@@ -8,13 +8,13 @@ import GrepvineDistCore
 struct PatternParser {
     let scalars: [Unicode.Scalar]
     var next = 0
-    var depth = 0
+    private(set) var depth = 0
     var flags: Flags
     /// The number of scalar ranges used to build character classes so far.
-    var classRangeCount = 0
+    private var classRangeCount = 0
     /// The sets of the Unicode properties that the pattern has used, with negation and case folding
     /// applied.
-    var propertyCache: [String: ScalarSet] = [:]
+    private var propertyCache: [String: ScalarSet] = [:]
 
     /// The matching flags. `(?…)` can change all but the last two.
     struct Flags {
@@ -116,7 +116,7 @@ struct PatternParser {
     }
 
     /// Returns the node for one literal scalar, including its case variants if case is ignored.
-    func character(_ scalar: Unicode.Scalar) throws(PatternError) -> RegexAST {
+    private func character(_ scalar: Unicode.Scalar) throws(PatternError) -> RegexAST {
         try .scalars(removingLineTerminators(folded(ScalarSet(scalar.value)), since: next - 1))
     }
 
@@ -125,7 +125,7 @@ struct PatternParser {
     }
 
     /// Returns `set` without line terminators. Throws if the set contains only line terminators.
-    func removingLineTerminators(_ set: ScalarSet, since start: Int) throws(PatternError)
+    private func removingLineTerminators(_ set: ScalarSet, since start: Int) throws(PatternError)
         -> ScalarSet
     {
         if flags.isIRegexp { return set }
@@ -198,6 +198,278 @@ struct PatternParser {
         }
         throw PatternError("unclosed group", at: start)
     }
+
+    /// Parses a character class after its `[`, including nested classes and the operators `&&`,
+    /// `--` and `~~`.
+    private mutating func characterClass() throws(PatternError) -> ScalarSet {
+        let start = next - 1
+        try increaseDepth()
+        skipVerboseSpace()
+        let isInverted = skip("^")
+        var set = ScalarSet.none
+        var pending: Operator?
+        var isFirst = true
+        repeat {
+            // Fold case before applying operators, so that `[a-z&&A-Z]` matches all letters when
+            // case is ignored.
+            let items = folded(try classItems(isFirst: isFirst, since: start))
+            set = pending.map { $0.apply(set, items) } ?? items
+            isFirst = false
+            pending = classOperator()
+        } while pending != nil
+        guard skip("]") else { throw PatternError("unclosed class", at: start) }
+        depth -= 1
+        return isInverted ? set.inverted : set
+    }
+
+    private enum Operator {
+        case intersection, difference, symmetricDifference
+
+        func apply(_ left: ScalarSet, _ right: ScalarSet) -> ScalarSet {
+            switch self {
+            case .intersection: left.intersection(right)
+            case .difference: left.subtracting(right)
+            case .symmetricDifference:
+                left.union(right).subtracting(left.intersection(right))
+            }
+        }
+    }
+
+    private mutating func classOperator() -> Operator? {
+        guard next + 1 < scalars.count, scalars[next] == scalars[next + 1] else { return nil }
+        let found: Operator? =
+            switch scalars[next] {
+            case "&": .intersection
+            case "-": .difference
+            case "~": .symmetricDifference
+            default: nil
+            }
+        if found != nil { next += 2 }
+        return found
+    }
+
+    private var isAtOperator: Bool {
+        guard next + 1 < scalars.count, scalars[next] == scalars[next + 1] else { return false }
+        return scalars[next] == "&" || scalars[next] == "-" || scalars[next] == "~"
+    }
+
+    /// Parses the items up to the next operator or the closing bracket, and returns their union.
+    private mutating func classItems(
+        isFirst: Bool, since start: Int
+    ) throws(PatternError) -> ScalarSet {
+        var ranges: [ClosedRange<UInt32>] = []
+        skipVerboseSpace()
+        // Leading hyphens and a leading `]` are literals.
+        if isFirst {
+            while skip("-") {
+                ranges.append(45...45)
+                skipVerboseSpace()
+            }
+            if ranges.isEmpty, skip("]") { ranges.append(93...93) }
+        }
+        while true {
+            skipVerboseSpace()
+            guard let scalar = peek else { throw PatternError("unclosed class", at: start) }
+            if scalar == "]" || isAtOperator && !flags.isIRegexp { break }
+            if scalar == "[" {
+                next += 1
+                if let set = try posixClass() {
+                    ranges += set.ranges
+                } else {
+                    ranges += try characterClass().ranges
+                }
+            } else {
+                ranges += try classItem(since: start)
+            }
+        }
+        try charge(ranges.count)
+        return ScalarSet(ranges)
+    }
+
+    /// Adds `ranges` to the number of scalar ranges that the pattern has built, which
+    /// `PatternLimits.maxClassRanges` bounds, because even a short pattern can build many large
+    /// character classes.
+    private mutating func charge(_ ranges: Int) throws(PatternError) {
+        classRangeCount += flags.ignoresCase ? 2 * ranges : ranges
+        guard classRangeCount <= PatternLimits.maxClassRanges else {
+            throw PatternError(
+                "pattern is too large: too many or too large character classes", at: next,
+                isOverLimit: true)
+        }
+    }
+
+    /// Parses one class item: a scalar, a range, or a class escape such as `\d`.
+    private mutating func classItem(
+        since start: Int
+    ) throws(PatternError) -> [ClosedRange<UInt32>] {
+        let first = next
+        guard case .scalar(let low) = try rangeEndpoint(since: start) else {
+            next = first + 1
+            return try escapedSet()?.ranges ?? []
+        }
+        skipVerboseSpace()
+        let hyphen = next
+        guard skip("-") else { return [low...low] }
+        skipVerboseSpace()
+        guard let scalar = peek, scalar != "]", scalar != "-" else {
+            next = hyphen
+            return [low...low]
+        }
+        guard case .scalar(let high) = try rangeEndpoint(since: start), low <= high else {
+            throw PatternError("invalid character class range", at: first)
+        }
+        return ScalarSet.withoutSurrogates(low...high)
+    }
+
+    private enum RangeEndpoint {
+        case scalar(UInt32)
+        case set
+    }
+
+    private mutating func rangeEndpoint(since start: Int) throws(PatternError) -> RangeEndpoint {
+        guard let scalar = take() else { throw PatternError("unclosed class", at: start) }
+        guard scalar == "\\" else { return .scalar(scalar.value) }
+        if try escapedSet() != nil { return .set }
+        return .scalar(try escapedScalar().value)
+    }
+
+    /// Parses `[:alpha:]` or `[:^alpha:]` after its first bracket. Returns nil, consuming nothing,
+    /// for any other nested class.
+    private mutating func posixClass() throws(PatternError) -> ScalarSet? {
+        let start = next
+        guard skip(":") else { return nil }
+        let isInverted = skip("^")
+        var name = ""
+        while let scalar = peek, ("a"..."z").contains(scalar) {
+            name.unicodeScalars.append(scalar)
+            next += 1
+        }
+        guard skip(":"), skip("]") else {
+            next = start
+            return nil
+        }
+        guard let set = UnicodeSets.posix(name) else {
+            throw PatternError("unknown class [:\(name):]", at: start)
+        }
+        return isInverted ? set.inverted : set
+    }
+
+    /// Parses an escape sequence after its backslash, outside a character class.
+    mutating func escape() throws(PatternError) -> RegexAST {
+        let start = next - 1
+        if let set = try escapedSet() {
+            return .scalars(try removingLineTerminators(set, since: start))
+        }
+        switch peek {
+        case "A": return look(.lineStart)
+        case "z":
+            next += 1
+            return lineEnd
+        case "b": return look(.wordBoundary)
+        case "B": return look(.notWordBoundary)
+        default: return try character(try escapedScalar())
+        }
+    }
+
+    private mutating func look(_ looks: LookAroundSet) -> RegexAST {
+        next += 1
+        return .look(looks)
+    }
+
+    /// Parses the literal text of `\Q…\E`. Without `\E`, the text extends to the end of the
+    /// pattern. Returns one node per character, or nil, consuming nothing, if `\Q` does not follow.
+    private mutating func quotation() throws(PatternError) -> [RegexAST]? {
+        guard scalars[next...].starts(with: ["\\", "Q"]) else { return nil }
+        next += 2
+        var items: [RegexAST] = []
+        while let scalar = take() {
+            if scalar == "\\", skip("E") { break }
+            items.append(try character(scalar))
+        }
+        return items
+    }
+
+    /// Parses a class escape such as `\w`, `\D` or `\p{…}`. Returns nil, consuming nothing, for any
+    /// other escape.
+    private mutating func escapedSet() throws(PatternError) -> ScalarSet? {
+        let set: ScalarSet
+        switch peek {
+        case "d": set = UnicodeSets.digit
+        case "D": set = UnicodeSets.digit.inverted
+        case "w": set = UnicodeSets.word
+        case "W": set = UnicodeSets.notWord
+        case "s": set = UnicodeSets.space
+        case "S": set = UnicodeSets.space.inverted
+        case "p", "P": return try propertySet()
+        default: return nil
+        }
+        next += 1
+        return set
+    }
+
+    private mutating func propertySet() throws(PatternError) -> ScalarSet {
+        let start = next - 1
+        var isInverted = take() == "P"
+        var name = ""
+        if skip("{") {
+            if skip("^") { isInverted.toggle() }
+            while let scalar = take(), scalar != "}" { name.unicodeScalars.append(scalar) }
+            guard scalars[next - 1] == "}" else {
+                throw PatternError("unclosed Unicode property name", at: start)
+            }
+        } else if let scalar = take() {
+            name.unicodeScalars.append(scalar)
+        }
+        let cacheKey = (isInverted ? "P" : "p") + (flags.ignoresCase ? "i" : "") + "=" + name
+        if let known = propertyCache[cacheKey] { return known }
+        guard let set = UnicodeSets.named(name) else {
+            throw PatternError("unknown Unicode property \(name)", at: start)
+        }
+        let foldedSet = folded(set)
+        propertyCache[cacheKey] = isInverted ? foldedSet.inverted : foldedSet
+        return isInverted ? foldedSet.inverted : foldedSet
+    }
+
+    /// Parses an escape that denotes a single scalar.
+    private mutating func escapedScalar() throws(PatternError) -> Unicode.Scalar {
+        guard let scalar = take() else { throw failure("pattern ends with a backslash") }
+        switch scalar {
+        case "n": return "\n"
+        case "t": return "\t"
+        case "r": return "\r"
+        case "f": return "\u{c}"
+        case "v": return "\u{b}"
+        case "a": return "\u{7}"
+        case "x": return try hexadecimal(digits: 2)
+        case "u": return try hexadecimal(digits: 4)
+        case "U": return try hexadecimal(digits: 8)
+        case "0"..."9": throw PatternError("back references are not supported", at: next - 2)
+        case "<", ">":
+            throw PatternError(
+                "\\\(scalar) is not supported: use \\b for a word boundary, or \(scalar)"
+                    + " without a backslash", at: next - 2)
+        case "!"..."/", ":"..."@", "["..."`", "{"..."~", " ": return scalar
+        default: throw PatternError("unknown escape \\\(scalar)", at: next - 2)
+        }
+    }
+
+    private mutating func hexadecimal(digits: Int) throws(PatternError) -> Unicode.Scalar {
+        let start = next
+        var text = ""
+        if skip("{") {
+            while let scalar = take(), scalar != "}" { text.unicodeScalars.append(scalar) }
+            guard scalars[next - 1] == "}" else { throw PatternError("unclosed \\x{", at: start) }
+        } else {
+            for _ in 0..<digits { if let scalar = take() { text.unicodeScalars.append(scalar) } }
+            guard text.unicodeScalars.count == digits else {
+                throw PatternError("expected \(digits) hexadecimal digits", at: start)
+            }
+        }
+        guard text.first?.isHexDigit == true, let value = UInt32(text, radix: 16),
+            let scalar = Unicode.Scalar(value)
+        else { throw PatternError("\(text) is not a valid Unicode scalar value", at: start) }
+        return scalar
+    }
 }
 
 extension PatternParser {
@@ -251,7 +523,7 @@ extension PatternParser {
         return value
     }
 
-    mutating func increaseDepth() throws(PatternError) {
+    private mutating func increaseDepth() throws(PatternError) {
         depth += 1
         guard depth <= PatternLimits.maxNesting else {
             throw PatternError(
@@ -260,7 +532,7 @@ extension PatternParser {
         }
     }
 
-    var peek: Unicode.Scalar? { next < scalars.count ? scalars[next] : nil }
+    private var peek: Unicode.Scalar? { next < scalars.count ? scalars[next] : nil }
 
     mutating func take() -> Unicode.Scalar? {
         guard let scalar = peek else { return nil }
@@ -274,7 +546,7 @@ extension PatternParser {
         return true
     }
 
-    mutating func skipVerboseSpace() {
+    private mutating func skipVerboseSpace() {
         guard flags.isVerbose else { return }
         while let scalar = peek {
             if scalar == "#" {
@@ -290,9 +562,9 @@ extension PatternParser {
         }
     }
 
-    func isDigit(_ scalar: Unicode.Scalar) -> Bool { ("0"..."9").contains(scalar) }
+    private func isDigit(_ scalar: Unicode.Scalar) -> Bool { ("0"..."9").contains(scalar) }
 
-    func failure(_ message: String) -> PatternError { PatternError(message, at: next) }
+    private func failure(_ message: String) -> PatternError { PatternError(message, at: next) }
 }
 
 extension GrepQuery {

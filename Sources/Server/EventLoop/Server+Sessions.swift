@@ -1,3 +1,5 @@
+import CLinux
+import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
@@ -363,4 +365,228 @@ extension Server {
         let minBytes = (now.instant - since).wholeMilliseconds * Self.minBytesPerSecond / 1000
         return Int64(bytes - earlier) < minBytes
     }
+}
+
+/// Enforces `maxConnections` and the file descriptor limit.
+extension Server {
+    /// Number of extra connections accepted above the client limit, per protocol (Redis, RPC,
+    /// HTTP). When all are in use, a new connection replaces the oldest, so idle connections cannot
+    /// lock out a health check, a tool, or a peer that has not completed its handshake.
+    private static let overflowSlots = 64
+
+    /// File descriptors reserved for peers, files and the extra connections accepted above the
+    /// client limit.
+    private static let reservedDescriptors = 512
+
+    /// Number of inbound connections, excluding those of identified peers and those accepted above
+    /// the client limit.
+    private var clientCount: Int {
+        sessions.count - links.count - peerSessionCount
+            - overflowSessions.values.reduce(0) { $0 + $1.count }
+    }
+
+    /// Handles a connection that arrives above the client limit, using one of a few spare slots. A
+    /// Redis client gets an error and is disconnected; RPC and HTTP clients are served.
+    private func admitOverLimit(_ session: ServerSession) {
+        node.context.warn(
+            "clients-at-limit",
+            [
+                "limit": .count(clientLimit), "address": .text("\(session.connection.peer)"),
+                "hint": "raise --max-connections, or check for clients that leak connections",
+            ])
+        if session.frontend == .resp {
+            node.context.metrics.connectionsRejected += 1
+            session.connection.output.appendError("ERR max number of clients reached")
+            session.isClosing = true
+        }
+        if let slots = overflowSessions[session.frontend], slots.count >= Self.overflowSlots,
+            let oldest = slots.first.flatMap({ sessions[$0] })
+        {
+            if session.frontend != .resp { node.context.metrics.connectionsRejected += 1 }
+            closeSession(oldest)
+        }
+        session.isOverflow = true
+        overflowSessions[session.frontend, default: []].append(session.id)
+    }
+
+    private func releaseOverflowSlot(_ session: ServerSession) {
+        guard session.isOverflow else { return }
+        session.isOverflow = false
+        overflowSessions[session.frontend]?.removeAll { $0 == session.id }
+    }
+
+    /// Raises the open file limit, which often defaults to 1024, as far as the system allows. If
+    /// that is too low for `maxConnections`, lowers the client limit and logs a warning.
+    func raiseDescriptorLimit() {
+        let limit = Int(grepvine_raise_descriptor_limit())
+        clientLimit = configuration.maxConnections
+        guard limit > 0, limit < clientLimit + Self.reservedDescriptors else { return }
+        clientLimit = max(limit - Self.reservedDescriptors, limit / 2)
+        logEvent(
+            LogEvent(
+                .warning, "fd-limit-low",
+                [
+                    "limit": .count(limit), "clients": .count(clientLimit),
+                    "max_connections": .count(configuration.maxConnections),
+                    "hint": "raise the hard limit on open files (ulimit -Hn, LimitNOFILE=)",
+                ]))
+    }
+
+    /// Updates the process statistics reported by INFO and the metrics endpoint. If the process
+    /// exceeds its memory limit, also releases the memory pages of values that are spilled to disk.
+    private func updateProcessMetrics() {
+        var metrics = ProcessMetrics()
+        metrics.id = getpid()
+        metrics.clientLimit = clientLimit
+        metrics.requestsPerSecond = node.context.metrics.requests &- previousRequestCount
+        previousRequestCount = node.context.metrics.requests
+        (metrics.bytesReceived, metrics.bytesSent) = closedTraffic
+        for session in sessions.values {
+            metrics.bytesReceived &+= session.connection.bytesReceived
+            metrics.bytesSent &+= session.connection.bytesSent
+        }
+        let before = node.context.metrics.process
+        metrics.receivedPerSecond = metrics.bytesReceived &- before.bytesReceived
+        metrics.sentPerSecond = metrics.bytesSent &- before.bytesSent
+        var usage = rusage()
+        // 0 is RUSAGE_SELF, which some C libraries declare as an enum instead of an integer.
+        getrusage(0, &usage)
+        metrics.peakResidentBytes = usage.ru_maxrss << 10
+        metrics.systemSeconds = usage.ru_stime.seconds
+        metrics.userSeconds = usage.ru_utime.seconds
+        metrics.openDescriptors = ProcessResources.openDescriptors()
+        metrics.maxDescriptors = ProcessResources.maxDescriptors()
+        node.context.metrics.process = metrics
+        node.context.metrics.peerConnections = links.count + peerSessionCount
+        node.context.metrics.spanExport =
+            (configuration.spanSink as? any MeteredSpanSink)?.metrics(of: configuration.node.name)
+        node.context.metrics.residentBytes = ProcessResources.residentBytes()
+        let store = node.replica.store.configuration
+        if store.spills, let limit = store.memoryLimit, node.context.metrics.residentBytes > limit {
+            node.replica.store.dropColdPages()
+        }
+    }
+}
+
+extension timeval {
+    fileprivate var seconds: Double { Double(tv_sec) + Double(tv_usec) / 1e6 }
+}
+
+/// Enforcement of the `MemoryBudget` on client connections (docs/design/node.md).
+extension Server {
+    /// Counts what a client's connection holds.
+    @inline(__always)
+    func countMemory(of session: ServerSession) {
+        guard session.isClient else { return }
+        let connection = session.connection
+        session.budget.update(
+            session.memory, input: &connection.input, output: &connection.output,
+            &node.context.budget)
+    }
+
+    /// Returns whether more input of the connection may be read or decompressed.
+    @inline(__always)
+    func reserveInput(of session: ServerSession) -> Bool {
+        // The input of a client in this process takes memory whether or not it is read.
+        guard session.isClient, session.inProcessID == nil else { return true }
+        return session.budget.reserveInput(session.memory, session.connection.input, &node.context)
+    }
+
+    /// Lets the kernel take the bursts of a lagging subscriber, which is cheaper than queueing
+    /// them. Together such sockets hold at most half as much as the budget.
+    private func enlargeSocket(of session: ServerSession) {
+        let size = 2 << 20
+        guard session.frontend == .resp,
+            enlargedSockets.count < node.context.budget.limit / 2 / size,
+            enlargedSockets.insert(session.id).inserted
+        else { return }
+        session.connection.limitKernelOutput(to: size)
+    }
+
+    /// Frees memory if the budget is short, and continues the work that has waited for it.
+    func balanceMemory() {
+        node.context.budget.countSharedPayloads()
+        guard node.context.budget.isShort || node.context.budget.hasWaiters else { return }
+        if nextEviction <= now.instant {
+            nextEviction = now.instant + .milliseconds(10)
+            evictClients()
+        }
+        node.grantMemory()
+        drainEffects()
+    }
+
+    private func evictClients() {
+        let holders = node.context.budget.sessions.compactMap { sessions[$0] }
+        for session in holders {
+            let wasWaiting = session.budget.isWaiting
+            countMemory(of: session)
+            if wasWaiting != session.budget.isWaiting || session.canResume { markDirty(session) }
+        }
+        let clients = holders.filter(\.isClient).map {
+            ClientEviction.Client(
+                session: $0.id,
+                bytes: node.context.budget.bytes(ofSession: $0.id) + $0.memory.shared,
+                progress: $0.connection.bytesSent &+ $0.connection.bytesReceived,
+                isBlocking: $0.isBlocking)
+        }
+        let budget = node.context.budget
+        if eviction.evict(among: clients, budget, at: now.instant, close: evict) {
+            node.context.budget.promoteNewest()
+        }
+    }
+
+    /// Closes a connection, and returns the bytes that the budget then holds.
+    private func evict(_ client: ClientEviction.Client) -> Int {
+        if let session = sessions[client.session] {
+            node.context.metrics.evictedClients += 1
+            logEvent(
+                LogEvent(
+                    .warning, "client-evicted",
+                    [
+                        "address": .text(session.connection.peer.description),
+                        "user": .text(node.context.budget.user(of: session.id)),
+                        "bytes": .count(client.bytes),
+                    ]))
+            closeSession(session)
+        }
+        node.context.budget.countSharedPayloads()
+        return node.context.budget.bytes
+    }
+}
+
+/// The event loop's part in authentication.
+extension Server {
+    /// Applies changed users and tokens to the open connections. Those that have lost their
+    /// credentials are closed at once, without their outstanding replies (rule U2). A stream of
+    /// changes gets its error record first, unless its reader is behind.
+    func revalidateSessions() {
+        for session in sessions.values.sorted(by: { $0.id < $1.id })
+        where !session.revalidate(node: &node) {
+            session.isClosing = true
+            if session.hasInterruptedFeed, session.stalledOutput == nil {
+                markDirty(session)
+            } else {
+                closeSession(session)
+            }
+        }
+    }
+
+    /// Closes a connection that must log in and has not done so in time. Returns whether it did.
+    private func closeIfLoginTimedOut(_ session: ServerSession) -> Bool {
+        guard !node.allowsAnonymousClients, session.admissionDeadline == nil,
+            !session.isAuthenticated(node: &node)
+        else {
+            session.loginDeadline = nil
+            return false
+        }
+        let timeout = min(Self.loginTimeout, configuration.clientTimeout)
+        let deadline = session.loginDeadline ?? now.instant + timeout
+        session.loginDeadline = deadline
+        guard deadline <= now.instant else { return false }
+        node.context.metrics.access.loginTimeouts += 1
+        closeSession(session)
+        return true
+    }
+
+    private static let loginTimeout = Duration.seconds(10)
 }

@@ -1,6 +1,7 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineReplication
-import GrepvineStorage
+package import GrepvineStorage
 
 /// A PUBLISH command that is waiting for the receiver counts of other nodes.
 struct PendingPublish {
@@ -27,18 +28,18 @@ package struct PubSub {
     package var subscriptions = Subscriptions()
     /// PUBLISH commands that are waiting for peers, by request ID.
     private var pendingPublishes: [UInt64: PendingPublish] = [:]
-    var pendingQueries: [UInt64: PendingSubscribersQuery] = [:]
+    private var pendingQueries: [UInt64: PendingSubscribersQuery] = [:]
     /// The changes that the next `publishKeyEvents` publishes, and the size of their keys.
     var keyEvents: [KeyChange] = []
-    var keyEventBytes = 0
+    private var keyEventBytes = 0
     /// The keyspace events that any node's subscribers need.
-    var wantedKeyEvents = KeyChangeBuffer.Filter.none
+    private var wantedKeyEvents = KeyChangeBuffer.Filter.none
     /// When this node next announces its interest in keyspace notifications.
-    var nextInterestAnnouncement = Instant.start
+    private var nextInterestAnnouncement = Instant.start
     /// Until when some peer is assumed to have subscribers to keyspace notifications: to any
     /// events, and to write events.
-    var peerInterestUntil = Instant.start
-    var peerWriteInterestUntil = Instant.start
+    private var peerInterestUntil = Instant.start
+    private var peerWriteInterestUntil = Instant.start
 
     /// The messages that wait for a `TimeSlice`, oldest first, and the memory of the array.
     private var backlog: ArraySlice<Publication> = []
@@ -107,7 +108,7 @@ package struct PubSub {
 
     /// The nodes that may have subscribers. They include nodes outside the topology, because a
     /// node serves clients before it has joined and after it has left.
-    func reachablePeers(_ context: borrowing NodeContext) -> [NodeID] {
+    private func reachablePeers(_ context: borrowing NodeContext) -> [NodeID] {
         context.peers.all.filter(\.isReachable).map(\.id)
     }
 
@@ -162,5 +163,320 @@ package struct PubSub {
         for id in pendingQueries.keys.sorted() {
             onSubscribersReply(SubscribersReplyMessage([:]), id, from: peer, &context)
         }
+    }
+
+    /// Answers PUBSUB. In cluster mode it covers only this node, because clients ask every node.
+    package mutating func pollSubscribers(
+        _ query: SubscribersQuery, _ request: RequestID, _ context: inout NodeContext
+    ) {
+        guard context.configuration.respMode == .cluster else {
+            return pollSubscribers(query, for: .client(request), &context)
+        }
+        let local = PendingSubscribersQuery(
+            requester: .client(request), query: query, waiting: [],
+            counts: subscriptions.counts(query))
+        local.finish(&context)
+    }
+
+    package mutating func pollSubscribers(
+        _ query: SubscribersQuery, for requester: PendingSubscribersQuery.Requester,
+        _ context: inout NodeContext
+    ) {
+        let requestID = context.nextID()
+        let message = SubscribersMessage(query)
+        let peers = (query.fitsInMessage ? reachablePeers(context) : []).filter {
+            context.send(message, requestID, to: $0) && !context.isUnresponsive($0)
+        }
+        let poll = PendingSubscribersQuery(
+            requester: requester, query: query, waiting: Set(peers),
+            counts: subscriptions.counts(query))
+        guard !peers.isEmpty, pendingQueries.count < context.limits.maxPendingOperations else {
+            return poll.finish(&context)
+        }
+        pendingQueries[requestID] = poll
+        context.timers.add(.pubSub(requestID), due: context.now.instant + context.timeouts.retry)
+    }
+
+    package func onSubscribers(
+        _ message: SubscribersMessage, _ requestID: UInt64, from peer: NodeID,
+        _ context: inout NodeContext
+    ) {
+        let reply = SubscribersReplyMessage(subscriptions.counts(message.query))
+        _ = context.send(reply, requestID, to: peer)
+    }
+
+    package mutating func onSubscribersReply(
+        _ message: SubscribersReplyMessage, _ requestID: UInt64, from peer: NodeID,
+        _ context: inout NodeContext
+    ) {
+        guard pendingQueries[requestID]?.waiting.remove(peer) != nil else { return }
+        pendingQueries[requestID]?.counts.merge(message.counts, uniquingKeysWith: +)
+        if pendingQueries[requestID]?.waiting.isEmpty == true { finish(requestID, &context) }
+    }
+}
+
+/// Keyspace notifications. Subscribers to channels such as `__keyevent@0__:expired` are notified of
+/// keys written, deleted or expired on any node. In cluster mode, each master reports only the keys
+/// in its own slots, because cluster clients subscribe on every master.
+extension PubSub {
+    /// Internal channel on which a node announces that it has subscribers to keyspace
+    /// notifications. A non-empty payload requests write events as well as deletions and
+    /// expirations.
+    private static let interestChannel = Array("\0keys".utf8)
+    /// How long peers honour a node's announcement that it has subscribers to keyspace
+    /// notifications, and how often the node repeats it.
+    private static let interestTTL = Duration.seconds(15)
+    private static let interestInterval = Duration.seconds(5)
+    /// Limits on the events between two calls of `publishKeyEvents`. Further events are dropped.
+    private static let maxKeyEvents = 10_000
+    private static let maxKeyEventBytes = 8 << 20
+
+    package mutating func subscribe(
+        _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8],
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let before = subscriptions.keyEventFilter
+        subscriptions.add(kind, name, of: client)
+        guard subscriptions.keyEventFilter > before else { return }
+        updateFilter(context, &replica)
+        nextInterestAnnouncement = .start
+        announceInterest(&context)
+    }
+
+    private mutating func announceInterest(_ context: inout NodeContext) {
+        guard subscriptions.keyEventFilter > .none, nextInterestAnnouncement <= context.now.instant
+        else { return }
+        nextInterestAnnouncement = context.now.instant + Self.interestInterval
+        for peer in reachablePeers(context) { linkUp(peer, &context) }
+    }
+
+    /// Tells a peer which keyspace events this node's subscribers need. A peer that has just
+    /// connected may become a master before the next periodic announcement.
+    package func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        let filter = subscriptions.keyEventFilter
+        guard filter > .none, context.configuration.respMode == .proxy else { return }
+        let payload: [UInt8] = filter == .writes ? [1] : []
+        let message = PublishMessage(channel: Self.interestChannel, payload: payload)
+        _ = context.send(message, context.nextID(), to: peer)
+    }
+
+    /// Records a peer's interest in keyspace notifications. Returns true if the message was such an
+    /// announcement, which is not delivered to clients.
+    mutating func handleInterest(
+        _ message: PublishMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard message.channel == Self.interestChannel else { return false }
+        peerInterestUntil = context.now.instant + Self.interestTTL
+        if !message.payload.isEmpty { peerWriteInterestUntil = peerInterestUntil }
+        updateFilter(context, &replica)
+        return true
+    }
+
+    private mutating func updateFilter(
+        _ context: borrowing NodeContext, _ replica: inout LocalReplica
+    ) {
+        let now = context.now.instant
+        let others: KeyChangeBuffer.Filter =
+            now < peerWriteInterestUntil ? .writes : now < peerInterestUntil ? .removals : .none
+        wantedKeyEvents = max(subscriptions.keyEventFilter, others)
+        replica.keyChanges.setFilter(wantedKeyEvents, for: .keyspaceNotifications)
+    }
+
+    /// Keeps the changes that subscribers need. A copy from another owner is not a new change.
+    package mutating func collect(_ changes: [KeyChange], _ context: inout NodeContext) {
+        guard wantedKeyEvents > .none else { return }
+        for change in changes where !change.isCopy && change.kind.name != nil {
+            if case .written = change.kind, wantedKeyEvents < .writes { continue }
+            guard keyEvents.count < Self.maxKeyEvents, keyEventBytes < Self.maxKeyEventBytes else {
+                context.metrics.tracking.droppedChanges += 1
+                continue
+            }
+            keyEvents.append(change)
+            keyEventBytes += change.key.bytes.count
+        }
+    }
+
+    /// Publishes the keyspace events collected since the last call. Every owner of a key collects
+    /// them, but only one publishes them: the owner that Redis Cluster clients see as the master.
+    package mutating func publishKeyEvents(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        announceInterest(&context)
+        guard wantedKeyEvents > .none, !isBacklogged else { return }
+        let events = keyEvents
+        (keyEvents, keyEventBytes) = ([], 0)
+        for event in events where context.master(of: event.partition, replica) == context.id {
+            if let name = event.kind.name { publishKeyEvent(for: event.key.bytes, name, &context) }
+        }
+        updateFilter(context, &replica)
+    }
+
+    /// Returns the stored key that a keyspace notification names in its channel or its payload; nil
+    /// for any other message.
+    package static func notifiedKey(channel: [UInt8], payload: [UInt8]?) -> [UInt8]? {
+        let (keyspace, keyevent) = ("__keyspace@".utf8, "__keyevent@".utf8)
+        guard channel.starts(with: keyspace) || channel.starts(with: keyevent) else { return nil }
+        let digits = channel.dropFirst(keyspace.count).prefix { (48...57).contains($0) }
+        let rest = channel[digits.endIndex...]
+        guard let database = Int(String(decoding: digits, as: UTF8.self)),
+            rest.starts(with: "__:".utf8),
+            let name = channel.starts(with: keyspace) ? Array(rest.dropFirst(3)) : payload
+        else { return nil }
+        return DatabaseKeyPrefix.prefix(database) + name
+    }
+
+    private mutating func publishKeyEvent(
+        for key: [UInt8], _ event: String, _ context: inout NodeContext
+    ) {
+        let database = DatabaseKeyPrefix.number(of: key)
+        guard let name = DatabaseKeyPrefix.name(of: key, in: database) else { return }
+        let event = Array(event.utf8)
+        let channel = Array("__keyspace@\(database)__:".utf8) + name
+        if channel.count <= TransactionContext.maxChannelLength {
+            notify(event, on: channel, &context)
+        }
+        notify(name, on: Array("__keyevent@\(database)__:".utf8) + event, &context)
+    }
+
+    /// In cluster mode, a notification leaves the node only if a peer in proxy mode has asked.
+    private mutating func notify(
+        _ payload: [UInt8], on channel: [UInt8], _ context: inout NodeContext
+    ) {
+        let isWantedByPeer = context.now.instant < peerInterestUntil
+        let isLocal = context.configuration.respMode != .proxy && !isWantedByPeer
+        publish(Publication(channel: channel, payload: payload, isLocal: isLocal), &context)
+    }
+}
+
+extension KeyChange.Kind {
+    /// The Redis event name. The actual command is not known here, so a write to a collection is
+    /// reported as the command that creates that type. Nil for a change without a notification.
+    fileprivate var name: String? {
+        switch self {
+        case .removed, .absentKeyDeleted: nil
+        case .deleted: "del"
+        case .expired: "expired"
+        case .written(let type): CommandDefinition.event(forWriteOf: type)
+        }
+    }
+}
+
+extension SubscribersQuery {
+    /// Whether the query is small enough to be sent to other nodes.
+    package var fitsInMessage: Bool {
+        guard case .channels(let names) = self else { return true }
+        return names.reduce(0) { $0 + $1.count + 2 } <= Subscriptions.maxNameBytes
+    }
+}
+
+/// Requests a peer's subscriber counts for a PUBSUB command.
+package struct SubscribersMessage: DecodablePeerMessage {
+    package static let kind = PeerMessageKind.subscribers
+
+    var query: SubscribersQuery
+
+    /// Encodes one byte for the query type, followed by its channel names or pattern.
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 64)
+        switch query {
+        case .channels(let names):
+            body.write(UInt8(0))
+            for name in names { body.write(uint16Prefixed: name) }
+        case .matching(let pattern):
+            body.write(UInt8(1))
+            if let pattern { body.write(uint16Prefixed: pattern) }
+        case .patterns: body.write(UInt8(2))
+        }
+        return body.bytes
+    }
+
+    init(_ query: SubscribersQuery) { self.query = query }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let kind = reader.readUInt8() else { return nil }
+        var names: [[UInt8]] = []
+        while reader.remaining > 0 {
+            guard let name = reader.readUInt16Prefixed() else { return nil }
+            names.append(Array(name))
+        }
+        switch (kind, names.count) {
+        case (0, _): query = .channels(names)
+        case (1, 0...1): query = .matching(names.first)
+        case (2, 0): query = .patterns
+        default: return nil
+        }
+    }
+}
+
+/// Reply to `SubscribersMessage` with the number of subscribers to each channel or pattern.
+package struct SubscribersReplyMessage: DecodablePeerMessage, Equatable {
+    package static let kind = PeerMessageKind.subscribersReply
+
+    var counts: [[UInt8]: Int]
+
+    /// Maximum body size in bytes. Names that do not fit are omitted.
+    private static let maxBodySize = 16 << 20
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 64)
+        for (name, count) in counts.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
+        where body.bytes.count + name.count + 16 < Self.maxBodySize {
+            body.write(uint16Prefixed: name)
+            body.write(UInt64(count))
+        }
+        return body.bytes
+    }
+
+    init(_ counts: [[UInt8]: Int]) { self.counts = counts }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        counts = [:]
+        while reader.remaining > 0 {
+            guard let name = reader.readUInt16Prefixed(), let count = reader.readCount() else {
+                return nil
+            }
+            counts[Array(name)] = count
+        }
+    }
+}
+
+/// A PUBSUB command or transaction that is waiting for the subscriber counts of other nodes.
+package struct PendingSubscribersQuery {
+    package enum Requester {
+        case client(RequestID)
+        case transaction(UInt64)
+    }
+
+    let requester: Requester
+    let query: SubscribersQuery
+    var waiting: Set<NodeID>
+    var counts: [[UInt8]: Int]
+
+    /// Hands the counts to the requester.
+    func finish(_ context: inout NodeContext) {
+        switch requester {
+        case .client(let request): context.reply(.atomic(reply, .zero), to: request)
+        case .transaction(let id):
+            context.events.append(.subscribersPolled(query, counts, transaction: id))
+        }
+    }
+
+    private var reply: CommandReply {
+        switch query {
+        case .channels(let names):
+            .array(names.flatMap { [Self.reply($0), .integer(Int64(counts[$0] ?? 0))] })
+        case .matching:
+            .array(counts.keys.sorted { $0.lexicographicallyPrecedes($1) }.map(Self.reply))
+        case .patterns: .integer(Int64(counts.count))
+        }
+    }
+
+    /// The channel name as a reply, without the internal shard prefix.
+    private static func reply(_ channel: [UInt8]) -> CommandReply {
+        let prefix = Subscriptions.shardPrefix
+        return .bytes(
+            channel.starts(with: prefix) ? Array(channel.dropFirst(prefix.count)) : channel)
     }
 }

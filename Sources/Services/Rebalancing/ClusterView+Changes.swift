@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineReplication
 
 /// Validates the changes that operators request, and drafts their topologies.
@@ -53,7 +54,7 @@ extension ClusterView {
             && blockers.contains { $0.isOutOfSpace || downFor[$0.id] != nil }
     }
 
-    func requireNoRunningPlan() throws(Failure) {
+    private func requireNoRunningPlan() throws(Failure) {
         guard !allowsNewPlan else { return }
         throw Self.refusal(
             "a rebalance is in progress, with \(topology.remainingMoves) moves left; wait for it"
@@ -176,5 +177,138 @@ extension ClusterView {
     static func processCount(staying members: [Member]) -> Int {
         let staying = members.filter { $0.state != .leaving }
         return Set(staying.map { $0.process.isEmpty ? $0.id.description : $0.process }).count
+    }
+}
+
+/// Validates changes of the cluster settings, and drafts their topologies.
+extension ClusterView {
+    private static let weightPrefix = "weight."
+
+    /// Returns the topology in which a setting has the value; nil if it has that value already.
+    func setting(_ name: String, to text: String) throws(Failure) -> Topology? {
+        if name == "replicas" {
+            return try setting(replicas: try Self.integer(text, name, ClusterSetting.replicasRange))
+        }
+        if name.hasPrefix(Self.weightPrefix) {
+            let ids = try members(named: [String(name.dropFirst(Self.weightPrefix.count))])
+            let weight = try Self.integer(text, name, ClusterSetting.weightRange)
+            return try setting(weight: UInt16(weight), of: ids)
+        }
+        guard let setting = ClusterSetting.all.first(where: { $0.name == name }) else {
+            let names = ["replicas", Self.weightPrefix + "NODE"] + ClusterSetting.all.map(\.name)
+            throw Self.refusal(
+                "\"\(name.prefix(64))\" is not a cluster setting (the cluster settings are"
+                    + " \(names.joined(separator: ", ")))")
+        }
+        guard let value = setting.validated(text) else {
+            throw Self.invalid(text, name, expected: setting.expected)
+        }
+        guard value != topology.settings.values[name] else { return nil }
+        var draft = TopologyDraft(topology)
+        draft.settings = nextSettings
+        draft.settings.values[name] = value
+        return draft.build()
+    }
+
+    /// The topology that adds the settings to a cluster that formed without the flags of some
+    /// members; nil if it has settings, or while a member has not reported its flags.
+    var topologyWithFirstSettings: Topology? {
+        guard topology.settings.version == 0, flagValues.count == topology.members.count else {
+            return nil
+        }
+        var draft = TopologyDraft(topology)
+        draft.settings = nextSettings
+        return draft.build()
+    }
+
+    /// The next version of the settings, with unchanged values. For the first version, a member
+    /// that has not reported its flags counts with the defaults.
+    var nextSettings: ClusterSettings {
+        guard topology.settings.version > 0 else {
+            let defaults = NodeConfiguration().clusterValues
+            return ClusterSettings(flags: topology.members.map { flagValues[$0.id] ?? defaults })
+        }
+        var settings = topology.settings
+        settings.version += 1
+        return settings
+    }
+
+    private func setting(replicas: Int) throws(Failure) -> Topology? {
+        guard replicas != topology.replicas else { return nil }
+        try requireNoRunningPlan()
+        let count = Self.processCount(staying: topology.members)
+        guard replicas <= max(count, topology.replicas) else {
+            throw Self.refusal(
+                "\(replicas) replicas need \(replicas) members, and the cluster has \(count);"
+                    + " add nodes first")
+        }
+        var draft = TopologyDraft(topology)
+        (draft.replicas, draft.settings) = (replicas, nextSettings)
+        return try planned(draft)
+    }
+
+    private func setting(weight: UInt16, of ids: [NodeID]) throws(Failure) -> Topology? {
+        var draft = TopologyDraft(topology)
+        for index in draft.members.indices where ids.contains(draft.members[index].id) {
+            draft.members[index].weight = weight
+        }
+        guard draft.members != topology.members else { return nil }
+        try requireNoRunningPlan()
+        draft.settings = nextSettings
+        return try planned(draft)
+    }
+
+    private static func integer(_ text: String, _ name: String, _ range: ClosedRange<Int>)
+        throws(Failure) -> Int
+    {
+        let syntax = SettingSyntax.integer(range)
+        guard let number = syntax.parse(text), syntax.isInRange(number) else {
+            throw invalid(text, name, expected: syntax.expected)
+        }
+        return number
+    }
+
+    private static func invalid(_ text: String, _ name: String, expected: String) -> Failure {
+        refusal("invalid value \"\(text.prefix(64))\" for \(name); expected \(expected)")
+    }
+}
+
+/// Validates changes of the prefix rules, and drafts their topologies (docs/design/jobs.md).
+extension ClusterView {
+    /// Returns the topology in which a prefix has the rule, or none for nil; nil if that is so
+    /// already.
+    func setting(_ rule: PrefixRule?, for prefix: [UInt8]) throws(Failure) -> Topology? {
+        guard (1...PrefixRule.maxPrefixLength).contains(prefix.count) else {
+            throw Self.refusal(
+                "the prefix is \(prefix.count) bytes, it must be 1 to \(PrefixRule.maxPrefixLength)"
+            )
+        }
+        let text = try rule.map(Self.validated)?.encoded
+        // `String` equality would take two Unicode normal forms of a name for the same schema.
+        let old = topology.settings.rules[prefix.hexadecimal]
+        guard text.map({ Array($0.utf8) }) != old.map({ Array($0.utf8) }) else { return nil }
+        var draft = TopologyDraft(topology)
+        draft.settings = nextSettings
+        draft.settings.rules[prefix.hexadecimal] = text
+        let sizes = draft.settings.rules.map { $0.key.utf8.count + $0.value.utf8.count }
+        guard sizes.count <= PrefixRule.maxCount, sizes.reduce(0, +) <= PrefixRule.maxTotalSize
+        else {
+            throw Self.refusal(
+                "the limit is \(PrefixRule.maxCount) rules, with \(PrefixRule.maxTotalSize) bytes"
+                    + " in all", .tooLarge)
+        }
+        return draft.build()
+    }
+
+    /// Returns the rule as it is stored, with a schema that has no whitespace.
+    private static func validated(_ rule: PrefixRule) throws(Failure) -> PrefixRule {
+        guard rule != PrefixRule() else { throw refusal("a rule needs a lifetime or a schema") }
+        guard case .schema(let text) = rule.validation else { return rule }
+        do {
+            let schema = try DocumentSchema(Array(text.utf8))
+            return PrefixRule(lifetime: rule.lifetime, validation: .schema(schema.text))
+        } catch {
+            throw refusal("invalid schema: \(error.reason)")
+        }
     }
 }

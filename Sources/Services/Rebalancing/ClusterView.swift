@@ -17,7 +17,7 @@ package struct ClusterView {
     /// The nodes that wait to be admitted, sorted by ID.
     var candidates: [Member] = []
     /// The current names of members that have changed theirs since they joined.
-    var renamed: [NodeID: String] = [:]
+    private var renamed: [NodeID: String] = [:]
     /// The flags of the members that have reported them, until the cluster has settings.
     var flagValues: [NodeID: [String: String]] = [:]
     var plantedBugs = PlantedBugs()
@@ -84,5 +84,212 @@ package struct ClusterView {
             partitions += topology.partitions(ownedBy: member.id).count + report.copied.count
         }
         return bytes / max(1, partitions)
+    }
+}
+
+/// The moves that one epoch of a plan begins, finishes and cancels.
+struct RebalanceStep {
+    var begun: [(partition: Partition, move: PartitionMove)] = []
+    var finished: [Partition] = []
+    var cancelled: [Partition] = []
+
+    /// The most partitions that are in their joint phase at once.
+    static let maxJointPartitions = 256
+    /// The number of moves that justify an epoch while more are about to become ready. Each epoch
+    /// costs every node a write to its state file.
+    static let batchSize = 64
+
+    var isEmpty: Bool { begun.isEmpty && finished.isEmpty && cancelled.isEmpty }
+
+    func applied(to topology: Topology) -> Topology {
+        var draft = TopologyDraft(topology)
+        for partition in cancelled { draft.cancelMove(of: partition) }
+        for partition in finished { draft.finishMove(of: partition) }
+        for (partition, move) in begun { draft.begin(move, of: partition) }
+        return draft.build()
+    }
+}
+
+/// Decides how a plan continues, from the receivers' reports.
+extension ClusterView {
+    /// Returns the moves that are ready to change their phase.
+    ///
+    /// - Parameter overdueEpoch: Joint phases that began in this epoch or earlier have lasted too
+    ///   long, and are cancelled.
+    func nextStep(overdueEpoch: UInt64) -> RebalanceStep {
+        var step = RebalanceStep()
+        for (partition, move) in topology.rebalance.moves.sorted(by: { $0.key < $1.key }) {
+            let receivers = topology.receivers(of: partition)
+            if receivers.allSatisfy({
+                report(of: $0, for: partition)?.caughtUp.contains(partition) ?? false
+            }) {
+                step.finished.append(partition)
+            } else if !isAvailable(move, of: partition)
+                || topology.changedAt(partition) <= overdueEpoch
+            {
+                step.cancelled.append(partition)
+            }
+        }
+        let remaining = topology.rebalance.moves.count - step.finished.count - step.cancelled.count
+        var candidates = candidatesForJointPhase
+        while remaining + step.begun.count < RebalanceStep.maxJointPartitions,
+            let partition = candidates.popFirst()
+        {
+            guard let move = topology.nextMove(of: partition), isReady(move, of: partition) else {
+                continue
+            }
+            step.begun.append((partition, move))
+        }
+        return step
+    }
+
+    /// The partitions that a node has copied, and those whose next move may need no copy.
+    private var candidatesForJointPhase: PartitionSet {
+        let targetWidth = topology.targetOwners(of: Partition(number: 0)).count
+        let others = Partition.all.filter {
+            topology.owners.range(of: $0).count > targetWidth
+                || topology.rebalance.staleOwners[$0] != nil
+        }
+        return reports.values.reduce(into: PartitionSet(others)) { $0.formUnion($1.copied) }
+    }
+
+    /// A node's report, if it was made under the partition's current owners.
+    private func report(of node: NodeID, for partition: Partition) -> RebalanceReport? {
+        guard let report = reports[node], reachable.contains(node),
+            (topology.changedAt(partition)...topology.epoch).contains(report.epoch)
+        else { return nil }
+        return report
+    }
+
+    private func isReady(_ move: PartitionMove, of partition: Partition) -> Bool {
+        if let destination = move.destination,
+            report(of: destination, for: partition)?.copied.contains(partition) != true
+        {
+            return false
+        }
+        return isAvailable(move, of: partition, excluding: recovering)
+    }
+
+    /// Whether enough nodes are up for a joint quorum and for the catch-up.
+    func isAvailable(
+        _ move: PartitionMove, of partition: Partition, excluding unfit: Set<NodeID> = []
+    ) -> Bool {
+        let owners = topology.establishedOwners(of: partition)
+        let count = owners.count { reachable.contains($0) && !unfit.contains($0) }
+        guard let destination = move.destination else { return count == owners.count }
+        return reachable.contains(destination) && count >= topology.establishedQuorum(of: partition)
+    }
+
+    /// Whether the next epoch should wait for more moves to become ready. It should not if a joint
+    /// phase may have to be cancelled.
+    var expectsLargerStep: Bool {
+        let current = reachable.compactMap { reports[$0] }
+        let needsCancellation =
+            reachable.count < topology.members.count
+            && topology.rebalance.moves.contains { !isAvailable($1, of: $0) }
+        let copied = current.reduce(0) { $0 + ($1.epoch == topology.epoch ? $1.copied.count : 0) }
+        let hasRoom = topology.rebalance.moves.count < RebalanceStep.maxJointPartitions
+        return !needsCancellation && current.contains { $0.flags.contains(.isReceiving) }
+            && (copied < RebalanceStep.batchSize || !hasRoom)
+    }
+
+}
+
+/// Decides whether dead members can be removed without losing a write (docs/design/topology.md).
+extension ClusterView {
+    /// The number of epochs that a topology skips if it was not decided by the council. It then
+    /// outranks any that the lost members have decided without telling the others.
+    static let forcedEpochGap: UInt64 = 1000
+
+    func removing(_ ids: [NodeID], force: Bool) throws(Failure) -> Topology {
+        let live = ids.filter { downFor[$0] == nil }
+        guard live.isEmpty else {
+            throw Self.refusal(
+                "\(names(of: live)) has not been declared dead; use grepvine leave for a live"
+                    + " member"
+            )
+        }
+        if !force { try requireOtherCopies(without: Set(ids)) }
+        var draft = TopologyDraft(topology)
+        for id in ids { draft.remove(id) }
+        for partition in Partition.all where plantedBugs.contains(.forgottenRemovals) {
+            draft.begin(.catchUp, of: partition)
+            draft.finishMove(of: partition)
+        }
+        // Members that were leaving stay if the others can no longer hold all replicas.
+        if Self.processCount(staying: draft.members) < topology.replicas {
+            for index in draft.members.indices where draft.members[index].state == .leaving {
+                draft.members[index].state = .active
+            }
+        }
+        guard force else { return try planned(draft) }
+        draft.replan()
+        return hasCouncilMajority ? draft.build() : try bypassingCouncil(draft)
+    }
+
+    /// Whether the reachable members can change the topology, and have every acknowledged write.
+    var canRemoveUnreachableMembers: Bool {
+        let absent = Set(topology.members.map(\.id)).subtracting(reachable)
+        return absent.isEmpty || hasCouncilMajority && partitionsAtRisk(without: absent).isEmpty
+    }
+
+    /// The members that have been down for `duration`, if the reachable members have every
+    /// acknowledged write and can restore all replicas. Otherwise none.
+    func removableMembers(downFor duration: Duration) -> [Member] {
+        let dead = topology.members.filter { downFor[$0.id].map { $0 >= duration } ?? false }
+        let live = topology.members.filter { reachable.contains($0.id) }
+        guard !dead.isEmpty, Self.processCount(staying: live) >= topology.replicas,
+            canRemoveUnreachableMembers
+        else { return [] }
+        return dead
+    }
+
+    /// The partitions in which only the `removed` members may have a write that was acknowledged at
+    /// QUORUM (rule M5). Other dead members count as having their data, because they may return.
+    func partitionsAtRisk(without removed: Set<NodeID>) -> [Partition] {
+        Partition.all.filter { partition in
+            topology.establishedOwners(of: partition).contains(where: removed.contains)
+                && intactOwners(of: partition, without: removed)
+                    <= topology.maxStaleOwners(of: partition)
+        }
+    }
+
+    /// The number of remaining owners that have not lost their records of the partition.
+    private func intactOwners(of partition: Partition, without removed: Set<NodeID>) -> Int {
+        topology.establishedOwners(of: partition).count { owner in
+            guard !removed.contains(owner) else { return false }
+            guard let report = reports[owner] else { return !recovering.contains(owner) }
+            // A member without a topology has restarted without its state.
+            return report.epoch > 0 && !report.recovering.contains(partition)
+        }
+    }
+
+    private func requireOtherCopies(without removed: Set<NodeID>) throws(Failure) {
+        let atRisk = partitionsAtRisk(without: removed)
+        guard !atRisk.isEmpty else { return }
+        let lost = atRisk.count { intactOwners(of: $0, without: removed) == 0 }
+        let reason =
+            lost > 0
+            ? "\(lost) of the \(Partition.count) partitions have no other owner with their data"
+            : "in \(atRisk.count) of the \(Partition.count) partitions, only"
+                + " \(names(of: removed.sorted())) may have some writes that were acknowledged at"
+                + " QUORUM"
+        let council = hasCouncilMajority ? "" : ", and a majority of the council is missing"
+        throw Self.refusal(
+            reason + council + "; restart the dead members, or give up that data with --force",
+            .dataLoss)
+    }
+
+    private func bypassingCouncil(_ draft: TopologyDraft) throws(Failure) -> Topology {
+        let unsure = draft.members.map(\.id).filter {
+            !reachable.contains($0) || reports[$0]?.epoch != topology.epoch
+        }
+        guard unsure.isEmpty else {
+            throw Self.refusal(
+                "the council has no majority, so all remaining members must be running and in"
+                    + " epoch \(topology.epoch); restart or also remove \(names(of: unsure))",
+                .unavailable)
+        }
+        return draft.build(epoch: topology.epoch + Self.forcedEpochGap)
     }
 }

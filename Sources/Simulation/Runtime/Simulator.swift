@@ -2,8 +2,10 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
 import GrepvineReplication
+import GrepvineScan
 import GrepvineSearch
 import GrepvineServices
+import GrepvineTransport
 
 /// Deterministic simulator of a cluster, in the style of FoundationDB and TigerBeetle. It runs the
 /// production `Node` state machines on one thread with a virtual clock, network and disks. The
@@ -26,7 +28,7 @@ final class Simulator {
     var areFaultsEnabled = true
     var faultCounts: [SimulationPlan.Fault: Int] = [:]
     var blackouts = 0
-    var failedSyncs = 0
+    private(set) var failedSyncs = 0
     /// How often each kind of run, operation and rare outcome occurred, by name.
     private(set) var coverage: [String: Int] = [:]
 
@@ -218,6 +220,547 @@ final class Simulator {
         process.wakeTime = nil
         drive(index) { node, moment in
             if node.nextWake <= moment.instant { node.handle(.wake, at: moment) }
+        }
+    }
+}
+
+/// Executes a node's effects and sends its frames on the simulated network and disk, as the server
+/// does on real ones.
+extension Simulator {
+    func drainEffects(_ machine: SimulatedMachine) {
+        guard let process = machine.process, persist(machine, process) else { return }
+        repeat {
+            process.countClientMemory()
+            process.node.context.slice.begin()
+            process.node.grantMemory()
+            while !process.node.context.isDrained {
+                var effects: [NodeEffect] = []
+                swap(&effects, &process.node.effects)
+                for effect in effects { perform(effect, of: machine, process) }
+                deliverFastPathReplies(process)
+                process.countClientMemory()
+                process.node.grantMemory()
+            }
+        } while resumeRedisSessions(process)
+        if !process.redisSessions.isEmpty {
+            // A Redis connection that receives a reply may run further commands.
+            guard persist(machine, process) else { return }
+            sendRedisOutput(process)
+        }
+        collectSpans(of: process)
+        followers.logStoredVersions(of: machine, process)
+        sendFrames(of: process)
+        guard !process.isStopping else { return crash(machine.index) }
+        let wake = max(now, process.node.nextWake.nanoseconds)
+        guard process.wakeTime.map({ wake < $0 }) ?? true, wake < .max else { return }
+        process.wakeTime = wake
+        queue.add(.wake(machine: machine.index, boot: machine.boot), at: wake)
+    }
+
+    /// Writes the node's new records to its disk. Returns false if a failure stopped the node.
+    private func persist(_ machine: SimulatedMachine, _ process: SimulatedProcess) -> Bool {
+        guard let wal = machine.wal else { return true }
+        if wal.failsNextSync, areFaultsEnabled, process.node.replica.hasUnpersisted,
+            process.node.topology != nil
+        {
+            failSync(of: machine, process)
+            return false
+        }
+        if !machine.configuration.plantedBugs.contains(.repliesBeforePersist) {
+            wal.write(&process.node)
+        }
+        // A disk with a backlog of unsynced writes is slow to write a checkpoint.
+        if process.node.replica.needsCheckpoint(process.node.context),
+            !wal.defersSyncs || random.oneIn(8)
+        {
+            writeCheckpoint(of: machine, leavesFiles: false)
+        }
+        guard !wal.defersSyncs else { return true }
+        // Checkpoint and sync at random times. Some checkpoints leave obsolete files behind, as a
+        // crash would.
+        switch Int.random(in: 0..<100, using: &random) {
+        case 0: writeCheckpoint(of: machine, leavesFiles: Bool.random(using: &random))
+        case 1..<20: wal.sync()
+        default: break
+        }
+        return true
+    }
+
+    private func perform(
+        _ effect: NodeEffect, of machine: SimulatedMachine, _ process: SimulatedProcess
+    ) {
+        switch effect {
+        case .reply(let response, let id) where id.session >= SimulatedRedisSession.firstID:
+            if let client = process.stalledClient(id.session), client.requestCount > 0 {
+                return stalledClients.receive(response, by: client)
+            }
+            guard let session = process.redisSession(id.session) else { return }
+            session.connection.deliver(
+                response, id.number, node: &process.node, output: &session.output)
+        case .reply(let response, let id) where id.session == SimulatedOperator.session:
+            handleOperatorReply(response)
+        case .reply(let response, let id):
+            if let connection = followers.connections[id.session] {
+                let event = FollowerEvent.response(response, number: id.number, connection)
+                return queue.add(.follower(event), at: now + clientLatency())
+            }
+            guard let link = nearCaches.links[id.session] else {
+                return reply(response, to: id, from: machine)
+            }
+            nearCaches.reply(response, id.number, on: link, from: process)
+        case .keys(let page, let id):
+            guard let session = process.redisSession(id.session) else { return }
+            session.connection.deliver(
+                page, id.number, node: &process.node, output: &session.output)
+        case .listKeys(let selection, let id):
+            process.redisSession(id.session)?.connection
+                .scanKeys(selection, for: id.number, node: &process.node)
+        case .message(let message, let id):
+            guard let session = process.redisSession(id) else { return }
+            let payloads = process.node.context.budget.shared
+            session.connection.deliver(message, payloads, output: &session.output)
+        case .resume(let id): process.stalledClient(id)?.budget.resume(process.node.context.budget)
+        case .invalidation, .monitorLine, .listClients, .disconnect: break
+        case .datagram(let bytes, let address):
+            send(process.vault?.encrypt(bytes) ?? bytes, to: address, from: machine)
+        case .keyring(let effect):
+            guard let event = process.vault?.perform(effect) else { return }
+            process.node.handle(.keyring(event), at: moment(machine))
+        case .peers(let peers): updatePeers(peers, machine, process)
+        case .dial(let peer):
+            guard process.links[peer]?.connection == nil else { return }
+            queue.add(.connect(machine: machine.index, boot: machine.boot, peer: peer), at: now)
+        case .search(let task):
+            countIfCompressed("grep", on: machine)
+            process.searches.submit(task, now: moment(machine).instant)
+            scheduleSearch(machine, process)
+        case .searchNext(let id, let allowance):
+            process.searches.requestBatch(id, allowance: allowance)
+            scheduleSearch(machine, process)
+        case .searchCancel(let id):
+            guard let report = process.searches.cancel(id) else { return }
+            process.node.handle(.searched(report), at: moment(machine))
+        case .match(let command):
+            process.matcher.submit(command)
+            scheduleSearch(machine, process)
+        case .index(let task):
+            // Indexing takes a fixed 200 ms, as for a full segment, and consumes no random numbers.
+            queue.add(
+                .index(machine: machine.index, boot: machine.boot, task), at: now + 200_000_000)
+        case .compress(let job):
+            // Some jobs take so long that their records are overwritten, moved or evicted.
+            let longest: Int64 = compressionRandom.oneIn(8) ? 500_000_000 : 5_000_000
+            let delay = Int64.random(in: 50_000...longest, using: &compressionRandom)
+            queue.add(.compress(machine: machine.index, boot: machine.boot, job), at: now + delay)
+        case .persist(let state):
+            if state.topology?.plan != nil { countIfCompressed("move", on: machine) }
+            if machine.hasDisk { machine.persistedState = state }
+            observe(state, of: machine, process)
+        case .resolve, .diagnoseSeeds, .chaos, .credentials, .decode, .accessChanged: break
+        case .shutDown: requestStop(of: machine, process, haltReason: nil)
+        case .halt(let reason): requestStop(of: machine, process, haltReason: reason)
+        case .log(let event):
+            log {
+                String(
+                    decoding: LogLineFormatter.text(event, node: machine.name, at: wall),
+                    as: UTF8.self)
+            }
+        }
+    }
+
+    private func send(_ bytes: [UInt8], to address: Address, from machine: SimulatedMachine) {
+        guard let target = addresses.firstIndex(of: address) else { return }
+        for copy in network.copies(from: machine.index, to: target) {
+            let event = SimulatedEvent.datagram(bytes, from: machine.index, to: target)
+            queue.add(event, at: now + copy.delay)
+        }
+    }
+
+    private func scheduleSearch(_ machine: SimulatedMachine, _ process: SimulatedProcess) {
+        guard process.searches.hasWork || process.matcher.hasWork, !process.isSearchScheduled
+        else { return }
+        process.isSearchScheduled = true
+        let delay = Int64.random(in: 50_000...5_000_000, using: &random)
+        queue.add(.search(machine: machine.index, boot: machine.boot), at: now + delay)
+    }
+
+    /// Runs an index task and delivers its result to the node.
+    func index(_ index: Int, boot: Int, _ task: TrigramIndexTask) {
+        guard boot == machines[index].boot, machines[index].process != nil else { return }
+        let report = task.run()
+        drive(index) { $0.handle(.indexed(report), at: $1) }
+        checkPrefixLookup(on: machines[index])
+    }
+
+    func search(_ index: Int, boot: Int) {
+        guard boot == machines[index].boot, let process = machines[index].process else { return }
+        process.isSearchScheduled = false
+        let time = moment(machines[index]).instant
+        for report in process.searches.advance(clock: { time }) {
+            drive(index) { $0.handle(.searched(report), at: $1) }
+        }
+        var matched: [[ChangeMatchReport]] = []
+        process.matcher.advance(clock: { time }, exchange: { matched.append($0) })
+        for reports in matched where !reports.isEmpty && machines[index].process === process {
+            drive(index) { $0.handle(.matched(reports), at: $1) }
+        }
+        scheduleSearch(machines[index], process)
+    }
+
+    private func sendFrames(of process: SimulatedProcess) {
+        for peer in process.node.peers.all where !peer.outbox.isEmpty {
+            let connection = process.links[peer.id]?.connection
+            // If the peer connected first, keep the frames for it queued until this node's own
+            // connection to it is up.
+            if peer.isDialingBack, connection?.link.state != .up { continue }
+            peer.outbox.drain { bytes in
+                guard let connection, connection.link.state == .up else { return }
+                forEachFrame(bytes) { send($0, on: connection, toCallee: true) }
+            }
+        }
+    }
+
+    /// Splits `bytes` into frames, so that each can be dropped or delayed independently.
+    private func forEachFrame(_ bytes: UnsafeRawBufferPointer, _ send: ([UInt8]) -> Void) {
+        let decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
+        var rest = bytes
+        while !rest.isEmpty {
+            guard case .frame(let header, _, let length) = decoder.decode(rest) else {
+                violations.append("a node's outbox contains an invalid frame")
+                return
+            }
+            switch PeerMessageKind(rawValue: header.kind) {
+            case .deltaBatch: count("write sent as a delta")
+            case .deltaBaseMissing: count("delta without its base")
+            default: break
+            }
+            send(Array(rest[..<(rest.startIndex + length)]))
+            rest = UnsafeRawBufferPointer(rebasing: rest[(rest.startIndex + length)...])
+        }
+    }
+
+    private func isWrite(_ frame: [UInt8]) -> Bool {
+        frame.withUnsafeBytes { bytes in
+            guard case .frame(let header, _, _) = FrameDecoder().decode(bytes) else { return false }
+            return [PeerMessageKind.write, .deltaBatch, .writeBatch, .acceptBatch].contains(
+                PeerMessageKind(rawValue: header.kind))
+        }
+    }
+
+    func send(_ bytes: [UInt8], on connection: SimulatedConnection, toCallee: Bool) {
+        let ends = (connection.caller.machine, connection.callee.machine)
+        let (source, target) = toCallee ? ends : (ends.1, ends.0)
+        guard !isLostSelectively(bytes, from: source, to: target) else { return }
+        var copies = network.copies(from: source, to: target)
+        // Never duplicate a write frame, as TCP never would. Other frames tolerate duplication, but
+        // reporting "nothing was written" relies on an owner not accepting a copy of a write that
+        // it has rejected (rule W4). Retries already test writes that are sent twice.
+        if copies.count > 1, isWrite(bytes) { copies.removeLast() }
+        guard !copies.isEmpty, let sent = transmit(bytes.count, on: connection, toCallee: toCallee)
+        else { return }
+        for copy in copies {
+            var time = sent + copy.delay
+            if copy.keepsOrder {
+                time = max(time, connection.lastArrival + 1)
+                connection.lastArrival = time
+            }
+            queue.add(.frames(bytes, connection, toCallee: toCallee), at: time)
+        }
+    }
+}
+
+/// Starts, crashes and resumes simulated processes.
+extension Simulator {
+    func start(_ index: Int) {
+        let machine = machines[index]
+        precondition(machine.process == nil, "n\(index) is already running")
+        machine.boot += 1
+        let moment = moment(machine)
+        let state = loadState(machine, moment)
+        log { "start n\(index), boot epoch \(state.bootEpoch)" }
+        if machine.hasDisk { machine.persistedState = state }
+        var configuration = machine.configuration
+        let vault = plan.isEncrypted ? makeKeyVault(machine) : nil
+        configuration.gossipEncryption = plan.isEncrypted ? .require : .off
+        configuration.keyring = vault?.ring
+        if plan.hasCompression {
+            configuration.limits.valueCompression = compressionRandom.pick(plan.compressionModes)
+        }
+        let seed = random.next()
+        machine.process = SimulatedProcess(
+            configuration: configuration, state: state, vault: vault, seed: seed,
+            now: moment, records: machine.wal)
+        if plan.hasRandomSlices, seed % 4 == 0 { machine.process?.endSlicesAtRandom(seed: seed) }
+        if plan.hasSearchWorkers {
+            machine.process?.searches = SearchScheduler(workers: SimulatedSearchWorkers(seed: seed))
+        }
+        checkCompression(on: machine)
+        startTracing(machine)
+        writeCheckpoint(of: machine, leavesFiles: false)
+        drainEffects(machine)
+    }
+
+    func restartIfDown(_ index: Int) {
+        if machines[index].isInService, machines[index].process == nil { start(index) }
+    }
+
+    /// Creates a key vault with the real cipher, whose output is deterministic for a seed. Nonces
+    /// come from a separate generator, so that encryption does not change the rest of the run.
+    private func makeKeyVault(_ machine: SimulatedMachine) -> KeyVault {
+        var random = SeededGenerator(
+            seed: plan.seed ^ UInt64(machine.index) << 32 ^ UInt64(machine.boot))
+        guard let key = SecretKey(Array(repeating: UInt8(7), count: SecretKey.size)),
+            let ring = KeyringMetadata(number: 0, keys: [key.id], primary: key.id),
+            let content = KeyringMaterial(ring, [key])
+        else {
+            preconditionFailure("cannot create a keyring from a key of \(SecretKey.size) bytes")
+        }
+        return KeyVault(
+            cluster: machine.configuration.cluster, content,
+            nonce: UInt128(random.next()) << 64 | UInt128(random.next()))
+    }
+
+    /// Returns the node's identity with a new boot epoch (the number of this run), as the server
+    /// computes it (rule S1).
+    private func loadState(_ machine: SimulatedMachine, _ moment: MonotonicAndWallTime)
+        -> PersistedNodeState
+    {
+        let started = UInt64(max(1, moment.wall.milliseconds))
+        guard var state = machine.persistedState else {
+            return PersistedNodeState(id: machine.id, bootEpoch: started)
+        }
+        state.bootEpoch = max(state.bootEpoch + 1, started)
+        return state
+    }
+
+    /// Kills a process, which loses its in-memory state. Its peers' connections are usually reset
+    /// shortly afterwards, and the messages that it has already sent still arrive.
+    func crash(_ index: Int) {
+        let machine = machines[index]
+        guard let process = machine.process else { return }
+        log { "crash n\(index)" }
+        checkCompression(on: machine)
+        stopTracing(process)
+        machine.process = nil
+        machine.isPaused = false
+        machine.backlog = []
+        checker.recordCrash(index)
+        countRareEvents(of: process)
+        for (_, link) in process.links.sorted(by: { $0.key < $1.key }) {
+            guard let connection = link.connection else { continue }
+            connection.isCallerOpen = false
+            queue.add(.closedAtCallee(connection), at: max(now, connection.lastArrival) + 1000)
+        }
+        // One crash in five also takes down the kernel, so inbound connections are not reset until
+        // the machine is back.
+        let isSilent = Int.random(in: 0..<5, using: &random) == 0
+        if !isSilent { breakConnections(to: index) }
+        failCalls(at: index)
+        followers.disconnect(from: index)
+        for session in process.redisSessions { abandon(session) }
+    }
+
+    /// Fails a sync. The node stops without sending its output, as the server does, and restarts
+    /// after a random delay.
+    private func failSync(of machine: SimulatedMachine, _ process: SimulatedProcess) {
+        log { "sync of n\(machine.index) fails" }
+        failedSyncs += 1
+        let hasBug = machine.configuration.plantedBugs.contains(.checkpointAfterFailedSync)
+        machine.wal?.failSync(of: &process.node, writesCheckpoint: hasBug)
+        crash(machine.index)
+        let pause = Int64.random(in: 50...500, using: &random) * 1_000_000
+        queue.add(.powerOn(machine: machine.index), at: now + pause)
+    }
+
+    /// Crashes all machines at once and restarts each after a random delay. Unsynced data is
+    /// destroyed only in runs that simulate `--fsync always`; in other runs that would lose
+    /// acknowledged writes on all replicas, which only `checkPowerFailures` allows for.
+    func blackout() {
+        guard areFaultsEnabled,
+            machinesInService.allSatisfy({ $0.process?.node.topology != nil })
+        else { return }
+        log { "blackout" }
+        blackouts += 1
+        if plan.rewindsClocks { rewindClocks() }
+        for machine in machines where machine.process != nil {
+            countIfCompressed("blackout", on: machine)
+            crash(machine.index)
+            if plan.isSynced { machine.wal?.losePower(&random) }
+            let pause = Int64.random(in: 50...2_000, using: &random) * 1_000_000
+            queue.add(.powerOn(machine: machine.index), at: now + pause)
+        }
+    }
+
+    func writeCheckpoint(of machine: SimulatedMachine, leavesFiles: Bool) {
+        guard let process = machine.process, let wal = machine.wal else { return }
+        process.node.now = moment(machine)
+        wal.writeCheckpoint(of: &process.node, leavesFiles: leavesFiles)
+    }
+
+    private func breakConnections(to index: Int) {
+        for machine in machines {
+            guard let process = machine.process else { continue }
+            for (_, link) in process.links.sorted(by: { $0.key < $1.key }) {
+                guard let connection = link.connection, connection.callee.machine == index
+                else { continue }
+                reset(connection)
+            }
+        }
+    }
+
+    /// Simulates a TCP reset, which reaches the node that opened the connection within a
+    /// millisecond.
+    func reset(_ connection: SimulatedConnection) {
+        connection.isCalleeOpen = false
+        let delay = Int64.random(in: 20_000...1_000_000, using: &random)
+        queue.add(.closedAtCaller(connection), at: now + delay)
+    }
+
+    /// Resumes a paused process and delivers its queued events in order of arrival.
+    func resume(_ index: Int) {
+        let machine = machines[index]
+        guard machine.isPaused else { return }
+        log { "resume n\(index)" }
+        machine.isPaused = false
+        let backlog = machine.backlog
+        machine.backlog = []
+        for event in backlog { dispatch(event) }
+    }
+}
+
+/// Simulates the server's connections between peers, using the production sessions at both ends.
+extension Simulator {
+    private func updatePeers(
+        _ peers: [PeerEndpoint], _ machine: SimulatedMachine, _ process: SimulatedProcess
+    ) {
+        let ids = Set(peers.map(\.id))
+        for (id, link) in process.links.sorted(by: { $0.key < $1.key }) where !ids.contains(id) {
+            process.links[id] = nil
+            if let connection = link.connection { abandon(connection) }
+        }
+        for peer in peers where process.links[peer.id]?.address != peer.address {
+            if let connection = process.links[peer.id]?.connection { abandon(connection) }
+            process.links[peer.id] = SimulatedProcess.Link(address: peer.address)
+            scheduleConnect(peer.id, machine, process, after: 0)
+        }
+    }
+
+    private func abandon(_ connection: SimulatedConnection) {
+        connection.isCallerOpen = false
+        queue.add(.closedAtCallee(connection), at: max(now, connection.lastArrival) + 1000)
+    }
+
+    private func scheduleConnect(
+        _ peer: NodeID, _ machine: SimulatedMachine, _ process: SimulatedProcess, after delay: Int64
+    ) {
+        guard process.links[peer]?.isConnectScheduled == false else { return }
+        process.links[peer]?.isConnectScheduled = true
+        queue.add(.connect(machine: machine.index, boot: machine.boot, peer: peer), at: now + delay)
+    }
+
+    func connect(_ index: Int, boot: Int, _ peer: NodeID) {
+        let machine = machines[index]
+        guard boot == machine.boot, let process = machine.process,
+            let link = process.links[peer], let target = addresses.firstIndex(of: link.address)
+        else { return }
+        process.links[peer]?.isConnectScheduled = false
+        guard link.connection == nil else { return }
+        // A lost SYN is detected only after a timeout, but a closed port is detected immediately.
+        if network.isBlocked(from: index, to: target) || network.isBlocked(from: target, to: index)
+        {
+            return handleLinkFailure(peer, machine, process, after: 1_000_000_000)
+        }
+        guard machines[target].process != nil else {
+            return handleLinkFailure(peer, machine, process, after: 0)
+        }
+        lastSessionID += 1
+        let connection = SimulatedConnection(
+            caller: (index, boot, peer), callee: (target, machines[target].boot),
+            session: lastSessionID, address: addresses[index])
+        process.links[peer]?.connection = connection
+        var handshake = IOBuffer()
+        connection.link.sendHello(node: process.node, output: &handshake)
+        send(handshake.bytes, on: connection, toCallee: true)
+        queue.add(.handshakeTimeout(connection), at: now + 1_000_000_000)
+    }
+
+    /// Reports the link as down and reconnects with exponential backoff from 50 ms to 1 s, as the
+    /// server does.
+    private func handleLinkFailure(
+        _ peer: NodeID, _ machine: SimulatedMachine, _ process: SimulatedProcess, after delay: Int64
+    ) {
+        drive(machine.index) { $0.handle(.linkDown(peer), at: $1) }
+        let failures = min(process.links[peer]?.failures ?? 0, 5)
+        process.links[peer]?.failures = failures + 1
+        let pause = Backoff(from: .milliseconds(50), to: .seconds(1)).delay(doublings: failures)
+        scheduleConnect(peer, machine, process, after: delay + pause.wholeNanoseconds)
+    }
+
+    func receive(_ bytes: [UInt8], on connection: SimulatedConnection, toCallee: Bool) {
+        trace.fold(frames: bytes)
+        if toCallee {
+            receiveAtCallee(bytes, connection)
+        } else {
+            receiveAtCaller(bytes, connection)
+        }
+    }
+
+    private func receiveAtCallee(_ bytes: [UInt8], _ connection: SimulatedConnection) {
+        let machine = machines[connection.callee.machine]
+        guard let process = machine.process else { return }
+        // A restarted machine does not know the connection and resets it.
+        guard connection.callee.boot == machine.boot else {
+            if connection.isCalleeOpen { reset(connection) }
+            return
+        }
+        guard connection.isCalleeOpen else { return }
+        bytes.withUnsafeBytes { connection.input.append($0) }
+        var output = IOBuffer()
+        process.node.now = moment(machine)
+        connection.rpc.receive(&connection.input, node: &process.node, output: &output)
+        if !output.isEmpty { send(output.bytes, on: connection, toCallee: false) }
+        drainEffects(machine)
+        if connection.rpc.state == .closing { sever(connection) }
+    }
+
+    private func receiveAtCaller(_ bytes: [UInt8], _ connection: SimulatedConnection) {
+        let machine = machines[connection.caller.machine]
+        guard let process = machine.process, connection.caller.boot == machine.boot,
+            connection.isCallerOpen
+        else { return }
+        bytes.withUnsafeBytes { connection.replies.append($0) }
+        process.node.now = moment(machine)
+        connection.link.receive(&connection.replies, node: &process.node)
+        if connection.link.state == .up {
+            process.links[connection.caller.peer]?.failures = 0
+        }
+        drainEffects(machine)
+        if connection.link.state == .closing { sever(connection) }
+    }
+
+    /// Breaks a connection and notifies both ends.
+    func sever(_ connection: SimulatedConnection) {
+        if connection.isCalleeOpen { queue.add(.closedAtCallee(connection), at: now + 1000) }
+        if connection.isCallerOpen { reset(connection) }
+    }
+
+    private func handleCloseAtCaller(_ connection: SimulatedConnection) {
+        let machine = machines[connection.caller.machine]
+        guard let process = machine.process, connection.caller.boot == machine.boot,
+            connection.isCallerOpen
+        else { return }
+        connection.isCallerOpen = false
+        let peer = connection.caller.peer
+        guard process.links[peer]?.connection === connection else { return }
+        process.links[peer]?.connection = nil
+        handleLinkFailure(peer, machine, process, after: 0)
+    }
+
+    private func handleCloseAtCallee(_ connection: SimulatedConnection) {
+        connection.isCalleeOpen = false
+        let session = connection.rpc.id
+        drive(connection.callee.machine, boot: connection.callee.boot) {
+            $0.handle(.sessionClosed(session), at: $1)
         }
     }
 }

@@ -1,4 +1,5 @@
 import CLinux
+import GrepvineCompression
 package import GrepvineDistCore
 
 /// The state of log compaction, which copies the live records out of one sealed segment at a time.
@@ -220,7 +221,7 @@ extension RecordStore {
 
     /// Moves the next few live records out of the segment being compacted. Returns the bytes
     /// scanned; nil if space ran out or a disk read is pending.
-    mutating func compactGroup() -> Int? {
+    private mutating func compactGroup() -> Int? {
         let (victim, start) = (compactor.victim, compactor.position)
         guard !segments.states[victim].isCold else { return compactColdRecord() }
         var group = group(in: victim, from: start)
@@ -315,5 +316,260 @@ extension RecordStore {
         if segments.markDead(address, size), address.segment == compactor.victim {
             compactor.victim = 0
         }
+    }
+
+    /// Starts a full compaction. Returns false if the log has no space for a new file.
+    package mutating func beginFullCompaction() -> Bool {
+        let boundary = segments.nextSerial
+        guard segments.sealAll() else { return false }
+        fullCompaction = FullCompaction(boundary: boundary)
+        dictionaries.outdated = dictionaries.all.map(\.id)
+        compressor.victim = (0, 0)
+        compressor.forgetDictionary()
+        return true
+    }
+
+    /// Ends or abandons a full compaction. Returns the number of old dictionaries still in use.
+    package mutating func endFullCompaction() -> Int {
+        removeUnusedDictionaries()
+        defer { (fullCompaction, dictionaries.outdated) = (FullCompaction(), []) }
+        return dictionaries.outdated.count
+    }
+
+    /// The live bytes that the full compaction has yet to move. Writes never add to them.
+    package var bytesAwaitingFullCompaction: Int {
+        oldSegments.reduce(0) { $0 + segments.states[$1].tail - segments.states[$1].deadBytes }
+    }
+
+    private var oldSegments: [Int] {
+        let (states, boundary) = (segments.states, fullCompaction.boundary)
+        return states.indices.filter { !states[$0].isFree && states[$0].serial < boundary }
+    }
+
+    /// Does about `budget` bytes of a full compaction. Returns whether it made progress.
+    package mutating func continueFullCompaction(budget: Int) -> Bool {
+        guard fullCompaction.boundary > 0 else { return false }
+        fullCompaction.work = 0
+        // Spilled records pass through memory.
+        if evictor.mode == .spilling { evict(2 * budget, for: 0) }
+        while fullCompaction.work < budget, let scanned = compactOldGroup() {
+            fullCompaction.work += max(1, scanned)
+        }
+        return fullCompaction.work > 0
+    }
+
+    private mutating func compactOldGroup() -> Int? {
+        guard compactor.victim == 0 else { return compactGroup() }
+        // The order of the queues is kept, so that eviction still finds the oldest records first.
+        let next = oldSegments.min {
+            segments.states[$0].queuePosition < segments.states[$1].queuePosition
+        }
+        guard let next, !(hasFreed && segmentLog?.isOutOfSpace == true),
+            !segments.states[next].isCold || usedBytes - 2 * segments.maxSegmentSize <= capacity
+        else { return nil }
+        // The index points at stubs for a part of this segment, so its spilling must end first.
+        if next == evictionVictim, evictor.mode == .spilling { return spillGroup(force: false) }
+        (compactor.victim, compactor.position, compactor.readUpTo) = (next, 0, 0)
+        return compactGroup()
+    }
+
+    /// Replaces a record that uses an outdated dictionary with a copy that does not. Returns false,
+    /// and leaves the record in place, if it uses none, is corrupt or would not fit.
+    ///
+    /// - Parameter address: The place of the full record, which may be on disk.
+    @inline(never)
+    mutating func recompress(
+        at address: RecordAddress, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
+        mayUseReserve: Bool
+    ) -> Bool {
+        // The store's own decompressor may hold the source of a merge.
+        let (stored, decompressor) = (segments.bases.record(address), RecordDecompressor())
+        defer { withExtendedLifetime(decompressor) {} }
+        guard !stored.isStub, stored.isCompressed,
+            dictionaries.outdated.contains(stored.dictionaryID), stored.hasValidChecksum,
+            let dictionary = successor(of: stored.dictionaryID, at: address),
+            dictionary.id != stored.dictionaryID,
+            let record = decompressor.original(of: stored, dictionaries.all)
+        else { return false }
+        let bytes = fullCompaction.compress(record, with: dictionary)
+        guard
+            configuration.memoryLimit == nil || bytes.count <= stored.size
+                || reserveAdmits(bytes.count, freeing: stored.size, .repair)
+        else { return false }
+        return bytes.withUnsafeBytes {
+            let copy = RecordView(start: $0.baseAddress.unsafelyUnwrapped)
+            return install(copy, in: slot, to: queue, mayUseReserve: mayUseReserve)
+        }
+    }
+
+    /// Returns the dictionary for those values of a segment that use dictionary `id`. The result is
+    /// that same dictionary if they have to keep it.
+    private mutating func successor(of id: UInt32, at address: RecordAddress) -> ValueDictionary? {
+        let serial = segments.states[address.segment].serial
+        if let known = fullCompaction.successors[serial]?[id],
+            let dictionary = dictionaries.all[id: known]
+        {
+            return dictionary
+        }
+        fullCompaction.successors[serial, default: [:]][id] = id
+        fullCompaction.compressors = [:]
+        // A value from a damaged dictionary must not get a valid checksum.
+        guard !dictionaries.repair().contains(id) else { return nil }
+        let sample = sample(using: id, from: address)
+        fullCompaction.work += sample.valueBytes
+        let candidates = [.empty] + dictionaries.active
+        let chosen =
+            sample.chooseDictionary(among: candidates, newSize: newDictionarySize) ?? .empty
+        if dictionaries.all[id: chosen.id]?.content.bytes.elementsEqual(chosen.content.bytes)
+            == true
+        {
+            // An old dictionary that the live values reproduce holds nothing else.
+            dictionaries.outdated.removeAll { $0 == chosen.id }
+        } else if !add(chosen) {
+            return nil
+        }
+        fullCompaction.successors[serial]?[id] = chosen.id
+        return chosen
+    }
+
+    /// Samples the next live values of a segment that use a dictionary.
+    private func sample(using id: UInt32, from start: RecordAddress) -> ValueSample {
+        let (size, state) = (ValueSample.trainingBytes, segments.states[start.segment])
+        let decompressor = RecordDecompressor()
+        defer { withExtendedLifetime(decompressor) {} }
+        var (sample, offset) = (ValueSample(size: size, of: size), start.offset)
+        while offset < min(state.tail, start.offset + 4 * size), sample.valueBytes < size,
+            let record = RecordView.validated(
+                segments.writtenBytes(at: RecordAddress(segment: start.segment, offset: offset)),
+                checkingCRC: true, isStored: true)
+        {
+            if record.isCompressed, record.dictionaryID == id, !state.dead.contains(offset),
+                !(record.isExpiring && record.isExpired(at: compactor.now)),
+                let original = decompressor.original(of: record, dictionaries.all)
+            {
+                sample.add(original.value)
+            }
+            offset += record.size
+        }
+        return sample
+    }
+
+    /// Removes a partition's tombstones and expired values from the store and the digest, up to
+    /// `stable`, the time up to which the owners have agreed to purge. Returns the number removed.
+    package mutating func purge(_ partition: Partition, behind stable: HybridTimestamp) -> Int {
+        let number = Int(partition.number)
+        guard counters[number].tombstones > 0 || counters[number].expiring > 0 else {
+            return 0
+        }
+        var earliest = UInt64.max
+        let count = removeAll(in: partition) { record in
+            if record.isPurgeable(behind: stable) { return true }
+            if record.isTombstone {
+                let horizon = HybridTimestamp.minPurgeHorizon(
+                    record.clock, record.expiryMilliseconds)
+                earliest = min(earliest, horizon.rawValue)
+            }
+            return false
+        }
+        counters.setEarliestPurge(earliest, in: number)
+        if count > 0 { index.shrink(partition, segments.bases) }
+        return count
+    }
+
+    /// Removes all records with timestamps up to `limit`, because they may have been deleted on
+    /// other replicas. Returns the number removed.
+    package mutating func discard(_ partition: Partition, upTo limit: HybridTimestamp) -> Int {
+        let count = removeAll(in: partition) { $0.clock <= limit }
+        if count > 0 { index.shrink(partition, segments.bases) }
+        return count
+    }
+
+    /// Returns a lower bound on how far the stable point (the time up to which tombstones may be
+    /// purged) must advance to free any tombstone of the partition; nil if it has no tombstones.
+    package func earliestPurge(in partition: Partition) -> HybridTimestamp? {
+        let state = counters[partition]
+        return state.tombstones > 0 ? HybridTimestamp(rawValue: state.earliestPurge) : nil
+    }
+
+    /// Computes the digest of the records with timestamps up to `limit`, in one scan of the
+    /// partition.
+    package func digest(
+        of partition: Partition, upTo limit: HybridTimestamp
+    ) -> PartitionDigest {
+        var digest = PartitionDigest.empty
+        forEachRecord(in: partition) { record in
+            guard record.clock <= limit else { return }
+            digest.add(key: record.key.bytes, version: record.version)
+        }
+        return digest
+    }
+
+    mutating func removeAll(
+        in partition: Partition, where shouldRemove: (RecordView) -> Bool
+    ) -> Int {
+        var removed: [(address: RecordAddress, hash: KeyHash)] = []
+        index.forEachSlot(in: partition) { slot in
+            let address = RecordAddress(slot: slot.pointee)
+            let record = segments.bases.record(address)
+            if shouldRemove(record) { removed.append((address, index.hash(of: record))) }
+        }
+        for (address, hash) in removed { remove(address, hash) }
+        return removed.count
+    }
+
+    /// Removes the record at `address` if the index still points at it.
+    mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
+        guard let slot = index.slot(at: address, hash) else { return }
+        let record = segments.bases.record(address)
+        if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
+        versionHistory.insert(versionOf: record)
+        counters.removeFromDigest(record, in: hash.tableNumber)
+        removeFromCounters(record, hash.tableNumber)
+        index.remove(slot, hash)
+        retire(record, at: address)
+    }
+}
+
+/// The state of a pass that replaces all segments and dictionaries (docs/design/jobs.md).
+struct FullCompaction {
+    /// The first serial number that the pass does not replace; 0 if no pass is running.
+    fileprivate(set) var boundary: UInt64 = 0
+    /// The id of the successor of each old dictionary, by the serial number of a segment.
+    fileprivate var successors: [UInt64: [UInt32: UInt32]] = [:]
+    /// The bytes that the current slice has scanned and compressed.
+    fileprivate var work = 0
+    /// The compressors for the current segment, by the content of their dictionaries.
+    fileprivate var compressors: [ObjectIdentifier: BlockCompressor] = [:]
+
+    fileprivate mutating func compress(_ record: RecordView, with dictionary: ValueDictionary)
+        -> [UInt8]
+    {
+        let key = ObjectIdentifier(dictionary.content)
+        let compressor = compressors[key] ?? BlockCompressor(dictionary.content)
+        (compressors[key], work) = (compressor, work + record.size)
+        var copy: [UInt8] = []
+        record.appendCompressed(
+            compressor.compress(record.value), dictionary: dictionary.id, to: &copy)
+        return copy
+    }
+}
+
+extension RecordView {
+    /// Returns whether this is a tombstone or expired value whose timestamp and expiry are both at
+    /// or before `stable`, the time up to which the owners have agreed to purge. The result depends
+    /// only on the record and that time, so all owners exclude the same records (rules A3, T4).
+    package func isPurgeable(behind stable: HybridTimestamp) -> Bool {
+        guard clock <= stable else { return false }
+        let expiry = expiryMilliseconds
+        return expiry == 0 ? isTombstone : expiry <= stable.wall.milliseconds
+    }
+
+}
+
+extension HybridTimestamp {
+    /// Returns how far the stable point (the time up to which tombstones may be purged) must
+    /// advance before a tombstone with this timestamp and expiry can be purged.
+    static func minPurgeHorizon(_ clock: HybridTimestamp, _ expiry: Int64) -> HybridTimestamp {
+        max(clock, HybridTimestamp(WallTime(milliseconds: expiry)))
     }
 }

@@ -143,6 +143,166 @@ extension RecordStore {
         evictor.history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
         remove(from, hash)
     }
+
+    /// Returns whether records of `size` bytes that replace `old` bytes fit under the memory limit.
+    /// Live data and indexes may use three quarters of the limit; the rest is headroom for dead
+    /// bytes and compaction. A tombstone that is no larger than the record it replaces is always
+    /// admitted.
+    func admits(_ size: Int, freeing old: Int, isTombstone: Bool) -> Bool {
+        guard let limit = configuration.memoryLimit else { return true }
+        if isTombstone, old >= size { return true }
+        let live = liveBytes + size - old
+        // Up to a bound, tombstones awaiting a purge do not count against live data. Deletes get an
+        // extra reserve, so they still succeed for a while after other writes are rejected.
+        let reserve = min(tombstoneBytes, limit / 32) + (isTombstone ? limit / 64 : 0)
+        guard live + indexBytes <= capacity + reserve else { return false }
+        let mapped = segments.bytesToMap(for: size)
+        return mapped == 0
+            || allocatedBytes + mapped + segments.maxSegmentSize <= limit
+    }
+
+    /// Returns whether an ordinary write that adds this many bytes is certain to be rejected.
+    package func refuses(growth: Int) -> Bool {
+        guard !configuration.evictsOrSpills, usedBytes - tombstoneBytes + growth > capacity
+        else { return false }
+        return configuration.compression == .off || growth > capacity
+            || !segments.states.contains { $0.awaitsCompression || $0.compression.hasSkipped }
+    }
+
+    /// Returns whether a write that `admits` has rejected may exceed the memory limit.
+    ///
+    /// A removal writes its new chunks before the old ones are deleted, and a transaction also
+    /// writes a commit record. The reserve therefore covers twice the data of a small store. In a
+    /// large store it covers an expiry time for every key.
+    func reserveAdmits(_ size: Int, freeing old: Int, _ admission: WriteAdmission) -> Bool {
+        guard admission != .ordinary, let reserve = memoryReserve else { return false }
+        return usedBytes + size - old <= capacity + (admission == .repair ? reserve / 4 : reserve)
+    }
+
+    private var memoryReserve: Int? {
+        configuration.memoryLimit.map { max(min(2 * capacity, 256 << 20), $0 / 4) }
+    }
+
+    /// The bytes that transactions may write in total. Overwriting a compressed value can free
+    /// almost nothing, so their net growth is no bound. A quarter of the reserve stays unused.
+    package var maxTransactionBytes: Int {
+        guard savedBytes > 0, let reserve = memoryReserve else { return .max }
+        return max(0, capacity + reserve / 4 * 3 - usedBytes)
+    }
+
+    /// Whether a store with compressed values has used a quarter of its reserve.
+    package var isOvercommitted: Bool {
+        guard savedBytes > 0, let reserve = memoryReserve else { return false }
+        return usedBytes > capacity + reserve / 4
+    }
+
+    /// Returns whether a write may use the log's reserved space. Repairs stop early enough to leave
+    /// compaction the space that it needs.
+    func mayUseLogReserve(_ admission: WriteAdmission) -> Bool {
+        admission == .repair ? segmentLog?.isReserveLow == false : admission != .ordinary
+    }
+
+    /// Whether writes that add data are being rejected, or soon will be, for lack of memory or disk
+    /// space.
+    package var isShortOfSpace: Bool { isFull || segmentLog?.isOutOfSpace == true }
+
+    /// The bytes used by live records and indexes.
+    package var usedBytes: Int { liveBytes + indexBytes }
+    /// `usedBytes`, and the bytes of the records that were spilled to disk.
+    package var dataBytes: Int { usedBytes + (hasColdValues ? statistics.coldBytes : 0) }
+    /// The bytes by which compression has reduced `dataBytes`.
+    package var savedBytes: Int { dictionaries.statistics.savedBytes }
+    /// The bytes that eviction would remove: all that were spilled, and those above its threshold.
+    package var evictableBytes: Int { dataBytes - min(usedBytes, evictionThresholds.soft) }
+
+    /// The limit of `usedBytes`; nil if the store has no memory limit.
+    package var maxUsedBytes: Int? { configuration.memoryLimit == nil ? nil : capacity }
+
+    /// Whether memory use is within 1/64 of capacity. Rejected writes are not a reliable sign of a
+    /// full store: the owner that applies a write last never sees it if the other owners have
+    /// already rejected it, yet that owner is just as full.
+    package var isFull: Bool { usedBytes >= capacity - capacity / 64 }
+
+    /// The bytes that live records and indexes may use; `Int.max` without a memory limit.
+    var capacity: Int { configuration.memoryLimit.map { $0 / 4 * 3 } ?? .max }
+
+    /// The memory use at which eviction starts. One owner of each partition normally decides its
+    /// evictions. Above `soft`, this node evicts where it is that owner. Above `hard`, it evicts
+    /// from any partition, because the deciding owner has fallen behind.
+    var evictionThresholds: (soft: Int, hard: Int) {
+        guard let limit = configuration.memoryLimit else { return (.max, .max) }
+        return (capacity - limit / 16, capacity - limit / 32)
+    }
+
+    /// Whether fewer than four segments fit below the memory limit, in which case compaction speeds
+    /// up.
+    package var isNearLimit: Bool {
+        guard let limit = configuration.memoryLimit else { return false }
+        return allocatedBytes + 4 * segments.maxSegmentSize > limit
+    }
+
+    /// Returns how many records `expire` should examine. The aim is to scan the entire store once
+    /// each time an eighth of the memory limit has been written, so that expired values never
+    /// occupy much memory.
+    package mutating func expiryBudget() -> Int {
+        defer { expiryScan.appended = 0 }
+        guard let limit = configuration.memoryLimit else { return Self.minExpiryBudget }
+        let share = Double(expiryScan.appended) / Double(max(1, limit / 8))
+        let records = Double(counters.totals.values + counters.totals.tombstones) * share
+        return min(Self.maxExpiryBudget, Self.minExpiryBudget + Int(records))
+    }
+
+    /// The minimum number of records per scan. Examining one takes tens of nanoseconds, or more on
+    /// a cache miss.
+    private static let minExpiryBudget = 4096
+    private static let maxExpiryBudget = 65_536
+
+    /// Converts expired values to tombstones of the same version, examining about `budget` records
+    /// and resuming there on the next call. Partitions in which nothing can have expired yet are
+    /// skipped. Returns the number of records examined.
+    @discardableResult
+    package mutating func expire(budget: Int, now: WallTime) -> Int {
+        compactor.now = now
+        var examined = 0
+        var skipped = 0
+        while examined < budget, counters.totals.expiring > 0, skipped <= Partition.count {
+            let number = expiryScan.partition
+            if !expiryScan.isMidPartition {
+                guard counters[number].expiring > 0,
+                    counters[number].earliestExpiry <= now.milliseconds
+                else {
+                    skipped += 1
+                    expiryScan.cursor = UInt64((number + 1) % Partition.count) << 54
+                    continue
+                }
+                // Reset the partition's earliest expiry. This scan recomputes it, together with any
+                // writes that happen during the scan.
+                counters.setEarliestExpiry(.max, in: number)
+            }
+            examined += expirePage(now)
+        }
+        return examined
+    }
+
+    private mutating func expirePage(_ now: WallTime) -> Int {
+        let number = expiryScan.partition
+        let page = index.pageRange(at: expiryScan.cursor)
+        expiryScan.cursor = page.next ?? 0
+        page.page.prefetchRecords(segments.bases)
+        var examined = 0
+        for position in 0..<page.page.slotCount {
+            guard let slot = page.page.slots.map({ $0 + position }), slot.pointee != 0
+            else { continue }
+            examined += 1
+            let record = segments.bases.record(RecordAddress(slot: slot.pointee))
+            guard record.isExpiring else { continue }
+            if !record.isExpired(at: now) || !convertToTombstone(record, slot) {
+                let earliest = min(counters[number].earliestExpiry, record.expiryMilliseconds)
+                counters.setEarliestExpiry(earliest, in: number)
+            }
+        }
+        return examined
+    }
 }
 
 /// Coordination of evictions between the owners of a partition.
@@ -293,4 +453,160 @@ extension RecordView {
 
     /// Whether this is the tombstone of an explicit delete rather than of an expired value.
     fileprivate var isDeleted: Bool { isTombstone && !hasExpiry }
+}
+
+/// Eviction under `volatile-s3fifo` (docs/design/deletion.md). An evicted value becomes a tombstone
+/// with the very next version, so it loses against every other change of the key. Its expiry is the
+/// time of the eviction, so only a later round of tombstone GC can purge it.
+extension RecordStore {
+    /// The time after which evictions are dated. It must not be before the limit of any round of
+    /// tombstone GC that this replica has joined.
+    package var evictionTime: WallTime {
+        get { evictor.time }
+        set { evictor.time = newValue }
+    }
+
+    /// Evicts a record of the scanned segment if it has an expiry and was not read recently.
+    private mutating func evictIfExpiring(
+        _ record: RecordView, _ hash: KeyHash, _ slot: UnsafeMutablePointer<UInt64>, isDecider: Bool
+    ) {
+        let time = evictor.time + .milliseconds(1)
+        guard record.isExpiring, !record.contentType.isHidden, !record.isExpired(at: time),
+            let version = record.version.afterEviction
+        else { return }
+        let (victim, wasRead) = (evictor.victim, slot.pointee & KeyIndex.accessedBit != 0)
+        evictor.skippedSegments[victim] = nil
+        slot.pointee &= ~KeyIndex.accessedBit
+        let source = RecordWriter.Source(
+            key: record.key, version: version, kind: .tombstone, expiry: time, contentType: .bytes,
+            partition: record.partition, value: UnsafeRawBufferPointer(start: nil, count: 0))
+        guard !wasRead, isDecider, let address = segments.append(source.size, mayUseReserve: true)
+        else { return }
+        evictor.counts.unread += 1
+        evictor.queueNotice(record.key, version, expiry: time)
+        if keyChanges.isActive { keyChanges.record(source, hash, replacing: record, isCopy: false) }
+        write(source, hash, at: address, replacing: record, in: slot)
+    }
+}
+
+/// Eviction of chunked collections (docs/design/data-types.md). A collection is evicted as a whole:
+/// its root, the record under its own key, decides when, and its chunks go with it.
+extension RecordStore {
+    /// Evicts a chunked collection and notifies the other owners. Does nothing if the key holds no
+    /// chunked collection.
+    package mutating func evictCollection(_ collection: Key) {
+        guard let root = find(collection), !root.isTombstone, root.contentType.isChunked else {
+            return
+        }
+        let version = root.version
+        evictor.counts.unread += 1
+        evictor.queueNotice(root.key, version)
+        evict(collection)
+        evictChunks(of: collection, upTo: version)
+    }
+
+    /// Evicts the chunks that a root of this version can list. Newer chunks belong to a write that
+    /// is still in flight.
+    private mutating func evictChunks(of collection: Key, upTo version: Version) {
+        let names = chunkNames(of: collection).sorted { $0.lexicographicallyPrecedes($1) }
+        for name in names {
+            let chunk = InternalKey.chunk(name, of: collection)
+            if let stored = find(chunk), stored.version <= version { evict(chunk) }
+        }
+    }
+
+    /// Whether the eviction history has an entry for this very key.
+    package func wasEvicted(_ key: Key) -> Bool {
+        guard hasEvicted else { return false }
+        let id = key.bytes.withUnsafeBytes(EvictionHistory.keyID(of:))
+        return evictor.history.exactTimestamp(id, Partition(of: key)).rawValue > 0
+    }
+
+    private mutating func evict(_ key: Key) {
+        key.bytes.withUnsafeBytes { bytes in
+            let hash = hash(of: bytes, partition: Partition(of: key))
+            guard let slot = index.slot(of: bytes, hash, segments.bases) else { return }
+            let address = RecordAddress(slot: slot.pointee)
+            evictRecord(segments.bases.record(address), address, hash)
+        }
+    }
+}
+
+/// What a store does with values that were not read recently when it nears its memory limit.
+package enum EvictionMode: Sendable {
+    case evicting
+    /// Values leave memory but remain readable from the log.
+    case spilling
+    /// Values stay in memory, and writes are rejected at the limit.
+    case paused
+}
+
+/// Suspension of eviction, which removes a value from all owners and so needs their consent.
+extension RecordStore {
+    package var evictionMode: EvictionMode { evictor.mode }
+
+    /// Switches eviction on or off. A persistent store that does not evict spills values to disk.
+    /// Eviction begins only with a call of `setEvictionMode`.
+    package mutating func setEvictionPolicy(evicts: Bool, onlyExpiring: Bool = false) {
+        guard configuration.memoryLimit != nil,
+            evicts != configuration.evicts || onlyExpiring != configuration.evictsOnlyExpiring
+        else { return }
+        configuration.evictsOnlyExpiring = onlyExpiring
+        evictor.skippedSegments = [:]
+        (configuration.evicts, configuration.spills) = (evicts, !evicts && segmentLog != nil)
+        if evicts, !onlyExpiring { evictor.history.allocate() }
+        // A partly spilled segment must be finished, which `setEvictionMode` does.
+        guard evictor.mode != .spilling else { return }
+        (evictor.mode, evictor.victim) = (configuration.spills ? .spilling : .paused, 0)
+    }
+
+    /// Changes the mode of a store that is configured to evict. Values that were spilled in the
+    /// meantime are evicted when eviction resumes. The mode stays unchanged while a partly spilled
+    /// segment cannot be finished, so call this periodically.
+    package mutating func setEvictionMode(_ mode: EvictionMode) {
+        guard configuration.evicts, mode != evictor.mode else { return }
+        precondition(mode != .spilling || segmentLog != nil, "spilling requires a log")
+        while evictor.mode == .spilling, evictionVictim != 0 {
+            guard spillGroup(force: false) != nil else { return }
+        }
+        (evictor.mode, evictor.victim) = (mode, 0)
+        evictor.skippedSegments = [:]
+        guard mode == .evicting, hasColdValues, !configuration.evictsOnlyExpiring else { return }
+        for partition in Partition.all { evictSpilledValues(in: partition) }
+    }
+
+    /// Evicts the values that are only on disk, which the eviction scan never visits.
+    private mutating func evictSpilledValues(in partition: Partition) {
+        var spilled: [(key: [UInt8], version: Version)] = []
+        index.forEachSlot(in: partition) { slot in
+            let record = segments.bases.record(RecordAddress(slot: slot.pointee))
+            guard record.isStub, !record.isTombstone, !record.contentType.isChunk,
+                !record.contentType.isPinned
+            else { return }
+            spilled.append((Array(record.key), record.version))
+        }
+        for (key, version) in spilled {
+            key.withUnsafeBytes { key in
+                let keyHash = hash(of: key, partition: partition)
+                _ = evictRecord(of: key, keyHash, upTo: version)
+            }
+        }
+    }
+}
+
+/// The state of the incremental scan for expired values.
+struct ExpiryScan {
+    /// The lowest hash covered by the next index page to scan.
+    var cursor: UInt64 = 0
+    var expired: UInt64 = 0
+    /// The bytes written to the store since the last call to `expiryBudget`.
+    var appended = 0
+
+    mutating func reset() { cursor = 0 }
+
+    var partition: Int { Int(cursor >> 54) }
+
+    /// Whether the scan is partway through a partition, whose `earliestExpiry` is then only partly
+    /// recomputed.
+    var isMidPartition: Bool { cursor & (1 << 54 - 1) != 0 }
 }

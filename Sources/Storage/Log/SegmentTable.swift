@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// The segments of a store, indexed by number. Allocates record space, tracks dead records, frees
 /// segments and accounts for their memory.
 ///
@@ -8,7 +10,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var basesCapacity = 64
     private var freeNumbers: [Int] = []
     /// The number of the open segment of each `SegmentCategory`; 0 for none.
-    private(set) var open = InlineArray<5, Int>(repeating: 0)
+    private var open = InlineArray<5, Int>(repeating: 0)
     /// A freed segment retained for reuse, so that steady overwriting needs no `mmap` or `munmap`.
     private var spare: MemorySegment?
     /// The number of `releaseIdleSpare` calls since a freed segment was last retained for reuse.
@@ -45,7 +47,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var isUsingReserve = false
     private var unpersisted = UnpersistedRanges()
     /// The position in the last `LogMarker.synced`.
-    var markedSync: LogPosition?
+    private var markedSync: LogPosition?
     /// The serial numbers of freed segments that may be deleted from the log.
     private(set) var freed: [UInt64] = []
     private var lastQueuePosition: UInt64 = 0
@@ -63,7 +65,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     /// Records larger than this get a dedicated segment, so that sealing a segment wastes little
     /// space.
-    var maxSharedRecordSize: Int { maxSegmentSize / 8 }
+    private var maxSharedRecordSize: Int { maxSegmentSize / 8 }
 
     /// Prefetches the bitmap word that `markDead` will write.
     @inline(__always)
@@ -210,7 +212,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         states[address.segment].zoneMap.insert(record, at: address.offset)
     }
 
-    mutating func openNext(
+    private mutating func openNext(
         for size: Int, _ queue: SegmentCategory, _ mayUseReserve: Bool, isSmall: Bool = false
     )
         -> Int?
@@ -369,6 +371,27 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         mappedBytes -= spare.footprint
         self.spare = nil
     }
+
+    /// Returns the size of the next segment. Sizes grow with the data already stored, so that a
+    /// small store uses little memory.
+    private func newSegmentSize(for size: Int) -> Int {
+        let minSize = size + MemorySegment.padding
+        return size > maxSharedRecordSize
+            ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, usedBytes)))
+    }
+
+    /// Appends a copy of a record or a stub. Returns nil if there is no space.
+    mutating func append(
+        copyOf record: RecordView, to queue: SegmentCategory, mayUseReserve: Bool = false
+    ) -> RecordAddress? {
+        let size = record.footprint
+        guard let address = append(size, to: queue, mayUseReserve: mayUseReserve) else {
+            return nil
+        }
+        bases.pointer(address).copyMemory(from: record.start, byteCount: size)
+        didWrite(at: address)
+        return address
+    }
 }
 
 /// Persistence of segments in the write-ahead log (`WriteAheadLogStorage`).
@@ -459,5 +482,68 @@ extension SegmentTable {
     mutating func discard(_ serial: UInt64) {
         lastSerial = max(lastSerial, serial)
         freed.append(serial)
+    }
+}
+
+/// The markers and the checkpoint's entries from which a restart finds the valid part of the log.
+extension SegmentTable {
+    var deadRecords: [UInt64: DeadRecordBitmap] {
+        var dead: [UInt64: DeadRecordBitmap] = [:]
+        for state in states where state.holdsFullRecords { dead[state.serial] = state.dead }
+        return dead
+    }
+
+    var logEnd: LogPosition {
+        LogPosition(
+            nextSerial: nextSerial, head: extent(ofOpen: .new), main: extent(ofOpen: .main),
+            unspillable: extent(ofOpen: .unspillable), compressed: extent(ofOpen: .compressed))
+    }
+
+    private func extent(ofOpen queue: SegmentCategory) -> LogPosition.Extent {
+        let number = open[queue.rawValue]
+        return LogPosition.Extent(serial: states[number].serial, length: states[number].tail)
+    }
+
+    /// Marks a sync in the log, at most once per 16 KiB of a file. Without the markers, a restart
+    /// would take a corrupt record anywhere after the last checkpoint for the end of the log.
+    mutating func recordSync(upTo position: LogPosition) {
+        if let markedSync, position.nextSerial == markedSync.nextSerial,
+            position.head.length < markedSync.head.length + 16 << 10
+        {
+            return
+        }
+        guard hasRoom(forMarkerOf: LogMarker.synced(position).record.encodedSize) else { return }
+        markedSync = position
+        append(.synced(position))
+    }
+
+    /// Adds a segment for one large record. A marker among the new records gives its place.
+    private mutating func addDedicated(
+        for size: Int, _ queue: SegmentCategory, _ mayUseReserve: Bool
+    )
+        -> Int?
+    {
+        let needsMarker = isPersistent && queue == .new
+        if needsMarker, !hasRoom(forMarkerOf: LogMarker.linkSize) {
+            guard openNext(for: LogMarker.linkSize, .new, mayUseReserve) != nil else { return nil }
+        }
+        let segment = MemorySegment(bytes: newSegmentSize(for: size))
+        guard let number = add(segment, queue, mayUseReserve) else { return nil }
+        if needsMarker { append(.includes(.init(serial: states[number].serial, length: size))) }
+        return number
+    }
+
+    private func hasRoom(forMarkerOf size: Int) -> Bool {
+        let number = open[SegmentCategory.new.rawValue]
+        return states[number].tail + size <= states[number].capacity
+    }
+
+    /// Writes a marker to the open segment for new records, which must have room for it.
+    mutating func append(_ marker: LogMarker) {
+        marker.record.withSource { source in
+            let address = allocate(source.size, from: open[SegmentCategory.new.rawValue])
+            RecordWriter.write(source, at: bases.pointer(address))
+            _ = markDead(address, source.size)
+        }
     }
 }

@@ -244,3 +244,158 @@ extension HitList: RandomAccessCollection, ExpressibleByArrayLiteral {
             encodings: entry.totals.encodings)
     }
 }
+
+/// Shortening the last hit of a list without decoding its lines.
+extension HitList {
+    /// The maximum size of one hit's encoded lines. The rest of a frame is for the other hits.
+    package static let maxHitBytes = 16 << 20
+
+    /// Keeps the first `limit` matching lines of the last hit and their context, as far as they fit
+    /// into `maxBytes`. Returns the number of the last matching line kept. If there is none, the
+    /// hit is unchanged and the result is 0.
+    package mutating func keepFirst(_ limit: Int, after: Int, maxBytes: Int = .max) -> Int {
+        let entry = entries[count - 1]
+        // The offset of binary content describes the whole document, so a part omits it.
+        var totals = Totals(matchingLines: 0, encodings: entry.totals.encodings)
+        var (lastMatch, length) = (0, 0)
+        unsafe bytes.withUnsafeBytes { bytes in
+            var reader = unsafe HitLineReader(entry.lines(in: bytes))
+            while let line = reader.next(), entry.blockLength - reader.remaining <= maxBytes {
+                let isTrailing = !line.isMatch && line.number - lastMatch <= after
+                guard totals.matchingLines < limit || isTrailing else { break }
+                if line.isMatch {
+                    totals.matchingLines += 1
+                    totals.matches += line.matches.remaining
+                    lastMatch = line.number
+                }
+                if line.isMatch || isTrailing { length = entry.blockLength - reader.remaining }
+            }
+        }
+        guard lastMatch > 0 else { return 0 }
+        totals.matchingLines = Swift.min(totals.matchingLines, entry.totals.matchingLines)
+        let start = bytes.count - entry.blockLength
+        replaceLast(totals, lines: Array(bytes[start..<start + length]))
+        return lastMatch
+    }
+
+    /// Keeps only the first matching line of the last hit, and returns its number. A line that
+    /// exceeds `maxBytes` loses its last matches, and then its end.
+    package mutating func keepFirstWithoutContext(maxBytes: Int = HitList.maxHitBytes) -> Int {
+        let entry = entries[count - 1]
+        var block: [UInt8] = []
+        var (matches, number) = (PackedMatches(), 0)
+        unsafe bytes.withUnsafeBytes { bytes in
+            var reader = unsafe HitLineReader(entry.lines(in: bytes))
+            while number == 0, let line = reader.next() {
+                guard line.isMatch else { continue }
+                // The line's header and one match take less than 64 bytes.
+                let text = unsafe UnsafeRawBufferPointer(rebasing: line.text.prefix(maxBytes - 64))
+                let room = maxBytes - 64 - text.count
+                for match in line.matches {
+                    guard match.upperBound <= text.count, matches.bytes.count <= room else { break }
+                    matches.append(match)
+                }
+                number = line.number
+                unsafe HitLineCodec.append(
+                    number: number, offset: line.offset, text: text, isMatch: true,
+                    matches: matches, hasLineFeed: line.hasLineFeed, to: &block)
+            }
+        }
+        let totals = Totals(
+            matchingLines: 1, matches: matches.count, encodings: entry.totals.encodings)
+        replaceLast(totals, lines: block)
+        return number
+    }
+
+    /// Shortens the last hit if its lines exceed `maxBytes`, and returns whether they did.
+    package mutating func truncateLast(to maxBytes: Int) -> Bool {
+        guard entries[count - 1].blockLength > maxBytes else { return false }
+        if keepFirst(.max, after: 0, maxBytes: maxBytes) == 0 {
+            _ = keepFirstWithoutContext(maxBytes: maxBytes)
+        }
+        return true
+    }
+
+    private mutating func replaceLast(_ totals: Totals, lines: [UInt8]) {
+        let (name, version) = (key(at: count - 1), entries[count - 1].version)
+        removeLast()
+        append(name, version: version, totals, block: lines)
+    }
+}
+
+/// The encoding of hits between nodes: the number of hits and the length of
+/// their table as varints, then the table, then `bytes` unchanged.
+///
+/// A row of the table is the version (16 bytes), then varints: the lengths of the key and of the
+/// lines, the numbers of matching lines and of matches, the binary offset plus one or 0, and the
+/// encodings.
+extension HitList {
+    /// The largest count that is accepted, so that sums of counts cannot overflow.
+    private static let maxCount = ByteReader.maxCount
+    private static let minRowLength = 22
+
+    package func write(to writer: inout ByteWriter) {
+        var table: [UInt8] = []
+        table.reserveCapacity(count * (Self.minRowLength + 2))
+        for entry in entries {
+            let version = (
+                entry.version.clock.rawValue.littleEndian, entry.version.origin.littleEndian
+            )
+            unsafe Swift.withUnsafeBytes(of: version) { unsafe table.append(raw: $0) }
+            table.append(varint: entry.keyLength)
+            table.append(varint: entry.blockLength)
+            table.append(varint: entry.totals.matchingLines)
+            table.append(varint: entry.totals.matches)
+            table.append(varint: entry.totals.binaryOffset.map { $0 + 1 } ?? 0)
+            table.append(varint: Int(entry.totals.encodings.rawValue))
+        }
+        var header: [UInt8] = []
+        header.append(varint: count)
+        header.append(varint: table.count)
+        writer.write(raw: header)
+        writer.write(raw: table)
+        writer.write(raw: bytes)
+    }
+
+    /// Decodes all of `input`, which may be untrusted. Returns nil if it is malformed.
+    package init?(decoding input: UnsafeRawBufferPointer) {
+        var reader = unsafe VarintReader(input)
+        guard let count = reader.read(), let length = reader.read(),
+            count <= length / Self.minRowLength, let rows = unsafe reader.read(count: length),
+            let bytes = unsafe reader.read(count: reader.remaining)
+        else { return nil }
+        var (table, contents) = unsafe (VarintReader(rows), VarintReader(bytes))
+        var entries: [Entry] = []
+        entries.reserveCapacity(count)
+        for _ in 0..<count {
+            let start = bytes.count - contents.remaining
+            guard let entry = Self.readEntry(&table, &contents, start: start) else { return nil }
+            entries.append(entry)
+        }
+        guard table.remaining == 0, contents.remaining == 0 else { return nil }
+        self.init(entries: entries, bytes: unsafe Array(bytes.assumingMemoryBound(to: UInt8.self)))
+    }
+
+    private static func readEntry(
+        _ table: inout VarintReader, _ contents: inout VarintReader, start: Int
+    ) -> Entry? {
+        guard let words = unsafe table.read(count: 16), let keyLength = table.read(),
+            let blockLength = table.read(), let matchingLines = table.read(),
+            let matches = table.read(), let binary = table.read(),
+            let encodings = table.read().flatMap(UInt16.init(exactly:)),
+            keyLength >= 1, keyLength <= Key.maxLength,
+            Swift.max(matchingLines, matches, binary) <= maxCount,
+            unsafe contents.read(count: keyLength) != nil,
+            let lines = unsafe contents.read(count: blockLength)
+        else { return nil }
+        let clock = unsafe UInt64(littleEndian: words.loadUnaligned(as: UInt64.self))
+        let origin = unsafe words.loadUnaligned(fromByteOffset: 8, as: UInt64.self).littleEndian
+        let totals = Totals(
+            matchingLines: matchingLines, matches: matches,
+            binaryOffset: binary == 0 ? nil : binary - 1,
+            encodings: GrepEncodings(rawValue: encodings))
+        return unsafe Entry(
+            Version(clock: HybridTimestamp(rawValue: clock), origin: origin), totals, start: start,
+            keyLength: keyLength, lines: lines)
+    }
+}

@@ -1,4 +1,6 @@
 package import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
 
 /// Keeps this node's partitions in sync with their other owners in the background. A Merkle tree
 /// comparison finds the partitions that differ, and an exchange then identifies and transfers the
@@ -10,25 +12,25 @@ package struct AntiEntropy {
     package var lastServed: Instant?
     package var peerStates: [NodeID: AntiEntropyPeerState] = [:]
     var exchanges: [AntiEntropyExchangeID: AntiEntropyExchange] = [:]
-    var snapshots: [AntiEntropyExchangeID: ExchangeSnapshot] = [:]
-    var fetches: [AntiEntropyExchangeID: AntiEntropyFetch] = [:]
+    private var snapshots: [AntiEntropyExchangeID: ExchangeSnapshot] = [:]
+    private var fetches: [AntiEntropyExchangeID: AntiEntropyFetch] = [:]
     /// For each owner that seems to have missed writes, the affected partitions that this node does
     /// not own and has not yet reported to their other owners.
-    var unreportedLag: [NodeID: PartitionSet] = [:]
-    var rateLimiter: ByteRateLimiter
-    var scrubSchedule: ScrubSchedule
+    private var unreportedLag: [NodeID: PartitionSet] = [:]
+    private var rateLimiter: ByteRateLimiter
+    private var scrubSchedule: ScrubSchedule
     /// No exchange starts before this time.
-    var nextExchange = Instant.start
+    private var nextExchange = Instant.start
     /// The peer of the most recently started exchange, for round-robin scheduling.
-    var latestPeer: NodeID?
+    private var latestPeer: NodeID?
     /// A lower bound on the earliest deadline in `peerStates`.
     package private(set) var nextWake = Instant.distantFuture
 
     /// Maximum number of concurrent exchanges (sessions that reconcile records with a peer) that
     /// this node initiates. It rejects exchanges initiated by peers while it holds `maxSnapshots`
     /// snapshots of record lists, one per exchange.
-    static let maxExchanges = 2
-    static let maxSnapshots = 6
+    private static let maxExchanges = 2
+    private static let maxSnapshots = 6
     /// Maximum number of records that one exchange with a peer compares, unless a single partition
     /// has more. Each record blocks the event loop of both owners for about a microsecond.
     static let maxEntries = 4096
@@ -63,13 +65,13 @@ package struct AntiEntropy {
         peerStates.filter { $0.value.deadline <= now }.keys.sorted()
     }
 
-    func isSnapshotExpired(_ id: AntiEntropyExchangeID, _ now: Instant) -> Bool {
+    private func isSnapshotExpired(_ id: AntiEntropyExchangeID, _ now: Instant) -> Bool {
         snapshots[id].map { $0.deadline <= now } ?? false
     }
 
     /// Whether a fetch has timed out waiting for a reply. A fetch that is rate-limited does not
     /// time out.
-    func isFetchOverdue(_ id: AntiEntropyExchangeID, _ now: Instant) -> Bool {
+    private func isFetchOverdue(_ id: AntiEntropyExchangeID, _ now: Instant) -> Bool {
         fetches[id].map { !$0.isRateLimited && $0.deadline <= now } ?? false
     }
 
@@ -87,6 +89,34 @@ package struct AntiEntropy {
     /// Number of exchanges in progress that this node initiated or is fetching records in.
     package var inProgressCount: Int {
         exchanges.count + fetches.keys.count { exchanges[$0] == nil }
+    }
+
+    /// Scrubs the next partition if it is due.
+    package mutating func scrub(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        if let partition = scrubSchedule.next(now: context.now.instant) {
+            scrub(partition, &context, &replica)
+        }
+    }
+
+    /// Verifies every record of a partition. Any corruption or digest mismatch is corrected,
+    /// counted and logged, and the partition is then compared with the other owners.
+    mutating func scrub(
+        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let outcome = replica.scrub(partition)
+        context.metrics.antiEntropy.scrubbedPartitions += 1
+        context.metrics.antiEntropy.corruptRecords += UInt64(outcome.corrupt)
+        if outcome.isMiscounted { context.metrics.antiEntropy.scrubMismatches += 1 }
+        guard outcome.isMiscounted || outcome.corrupt > 0 else { return }
+        context.log(
+            .error, "scrub-mismatch",
+            [
+                "partition": .count(partition.number), "records": .count(outcome.records),
+                "corrupt": .count(outcome.corrupt),
+                "digest": .text(outcome.isMiscounted ? "corrected" : "valid"),
+            ])
+        markDirty(partition, &context)
+        if outcome.corrupt > 0 { replica.markDataLost(partition, &context) }
     }
 }
 
@@ -118,4 +148,1160 @@ public struct NodeRepairSettings: Sendable {
 
     /// Creates settings with the default values.
     public init() {}
+}
+
+/// Merkle tree comparison of the partitions that two owners share: first the root, then the
+/// branches, then the leaves. Leaves that differ are compared again after a delay, so that writes
+/// in flight are not mistaken for differences (rules A1, A2).
+extension AntiEntropy {
+    /// Schedules an immediate comparison with a peer that has just connected, since either side may
+    /// have changed while disconnected.
+    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        let schedule = AntiEntropySchedule(minInterval: context.configuration.repair.interval)
+        if peerStates[peer] == nil {
+            peerStates[peer] = AntiEntropyPeerState(deadline: .start, schedule: schedule)
+        }
+        update(peer) { state in
+            state.stage = .idle
+            state.runningExchanges = 0
+            state.schedule = schedule
+            state.deadline = context.now.instant
+        }
+    }
+
+    /// Forgets the differences in partitions that this node no longer shares with a peer.
+    package mutating func reroute(_ changed: PartitionSet, _ context: inout NodeContext) {
+        guard let topology = context.topology else { return }
+        for peer in peerStates.keys.sorted() {
+            let unshared = changed.elements.filter {
+                !context.isOwner(of: $0) || !topology.isOwner(peer, of: $0)
+            }
+            update(peer) { state in
+                state.dirty.subtract(PartitionSet(unshared))
+                state.unrepaired.subtract(PartitionSet(unshared))
+                state.differing.subtract(PartitionSet(unshared))
+            }
+            guard topology.member(peer) == nil else { continue }
+            linkDown(peer)
+            peerStates[peer] = nil
+        }
+    }
+
+    /// Cancels all comparisons and exchanges with a peer that has disconnected.
+    package mutating func linkDown(_ peer: NodeID) {
+        update(peer) { state in
+            state.stage = .idle
+            state.deadline = .distantFuture
+            state.runningExchanges = 0
+        }
+        for id in exchanges.keys.sorted() where id.peer == peer {
+            exchanges[id]?.span?.end(.disconnected)
+        }
+        exchanges = exchanges.filter { $0.key.peer != peer }
+        fetches = fetches.filter { $0.key.peer != peer }
+        snapshots = snapshots.filter { $0.key.peer != peer }
+        // Wake the other peers, which may be waiting for the exchange slots that were just freed.
+        for other in peerStates.keys.sorted() {
+            update(other) { if case .reconciling = $0.stage { $0.deadline = .start } }
+        }
+    }
+
+    /// Records that `owner` may have missed writes in the partition. A comparison with it starts as
+    /// soon as possible, and the partition is reconciled first. If this node does not own the
+    /// partition, its owners are notified instead.
+    package mutating func markDirty(
+        _ partition: Partition, at owner: NodeID, _ context: inout NodeContext
+    ) {
+        guard owner != context.id, context.topology?.isOwner(owner, of: partition) == true else {
+            return
+        }
+        guard context.isOwner(of: partition) else {
+            unreportedLag[owner, default: PartitionSet()].insert(partition)
+            return
+        }
+        if peerStates[owner] == nil {
+            peerStates[owner] = AntiEntropyPeerState(
+                deadline: .distantFuture,
+                schedule: AntiEntropySchedule(minInterval: context.configuration.repair.interval))
+        }
+        let isLinked = context.peers[owner]?.isConnected == true
+        update(owner) { state in
+            state.dirty.insert(partition)
+            state.unrepaired.insert(partition)
+            if isLinked, state.stage == .idle { state.deadline = .start }
+        }
+    }
+
+    /// Marks the partition as dirty for all other owners.
+    mutating func markDirty(_ partition: Partition, _ context: inout NodeContext) {
+        for owner in context.topology?.owners(of: partition) ?? [] {
+            markDirty(partition, at: owner, &context)
+        }
+    }
+
+    /// Schedules an immediate comparison with every connected peer that is idle.
+    package mutating func compareNow(_ context: inout NodeContext) {
+        for peer in context.peers.all.map(\.id) where context.peers[peer]?.isConnected == true {
+            update(peer) { state in
+                if state.stage == .idle { state.deadline = context.now.instant }
+            }
+        }
+    }
+
+    package mutating func wake(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        for peer in duePeers(at: context.now.instant) { handleDeadline(peer, &context, replica) }
+        reschedule()
+    }
+
+    private mutating func handleDeadline(
+        _ peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        switch peerStates[peer]?.stage {
+        case .idle: compareRoots(with: peer, &context, replica)
+        case .awaitingRecheck(let partitions): recheck(partitions, peer, &context, replica)
+        case .comparing, .rechecking:
+            if let sentAt = peerStates[peer]?.requestSentAt, context.linkTime(of: peer) <= sentAt {
+                return update(peer) { $0.deadline = context.now.instant + context.timeouts.retry }
+            }
+            // The peer did not reply to the comparison request in time.
+            scheduleNextComparison(peer, wasInSync: false, &context)
+        case .reconciling:
+            update(peer) { $0.deadline = .distantFuture }
+            startExchanges(&context, replica)
+        case nil: break
+        }
+    }
+
+    private mutating func compareRoots(
+        with peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let salt = random.next()
+        let tree = merkleTree(with: peer, salt: salt, context, replica)
+        guard context.peers[peer]?.isConnected == true, !tree.isEmpty else {
+            return scheduleNextComparison(peer, wasInSync: true, &context)
+        }
+        context.metrics.antiEntropy.rounds += 1
+        sendComparison(MerkleCompareMessage(salt: salt, .root(tree.root)), peer, &context) {
+            .comparing($0)
+        }
+    }
+
+    private mutating func sendComparison(
+        _ message: MerkleCompareMessage, _ peer: NodeID, _ context: inout NodeContext,
+        _ stage: (UInt64) -> AntiEntropyPeerState.Stage
+    ) {
+        let number = context.nextID()
+        let body = message.encoded()
+        context.metrics.antiEntropy.comparedBytes += UInt64(FrameHeader.size + body.count)
+        _ = context.send(.merkleCompare, number, body, to: peer)
+        let stage = stage(number)
+        update(peer) { state in
+            state.salt = message.salt
+            state.requestSentAt = context.now.instant
+            if case .leaves(let leaves) = message.content {
+                state.requestedPartitions = leaves.map(\.partition)
+            }
+            state.stage = stage
+            state.deadline = context.now.instant + context.timeouts.operation
+        }
+    }
+
+    private mutating func recheck(
+        _ partitions: [Partition], _ peer: NodeID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        let salt = random.next()
+        let tree = merkleTree(with: peer, salt: salt, context, replica)
+        // A partition that has moved away is not compared, so it must not count as a match.
+        let shared = partitions.filter { tree.isShared($0) }
+        sendComparison(leafMessage(of: shared, tree, salt), peer, &context) {
+            .rechecking($0, shared)
+        }
+    }
+
+    private func leafMessage(
+        of partitions: [Partition], _ tree: MerkleTree, _ salt: UInt64
+    ) -> MerkleCompareMessage {
+        MerkleCompareMessage(
+            salt: salt,
+            .leaves(
+                partitions.filter { tree.isShared($0) }.map {
+                    MerkleCompareMessage.Leaf(partition: $0, hash: tree.leaf($0))
+                }))
+    }
+
+    /// Builds the Merkle tree over the partitions that this node shares with `peer`.
+    private func merkleTree(
+        with peer: NodeID, salt: UInt64, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> MerkleTree {
+        MerkleTree(
+            salt: salt, of: context.topology?.partitions(sharedBy: context.id, and: peer) ?? []
+        ) {
+            replica.store.digest(of: $0)
+        }
+    }
+
+    /// Replies to a peer's comparison request.
+    package mutating func handleCompare(
+        _ message: MerkleCompareMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let tree = merkleTree(with: peer, salt: message.salt, context, replica)
+        let reply: MerkleCompareReplyMessage
+        switch message.content {
+        case .root(let hash):
+            if hash == tree.root {
+                reply = .equal
+                // Equal Merkle roots show both nodes that they are in sync, so this node can skip
+                // its own next comparison with the peer.
+                recordEqualRoots(peer, tree, &context, &replica)
+            } else {
+                reply = .branches((0..<MerkleTree.branches).map { tree.branch($0) })
+            }
+        case .leaves(let leaves):
+            yield(to: peer, &context)
+            reply = .differing(
+                leaves.filter { tree.isShared($0.partition) && tree.leaf($0.partition) != $0.hash }
+                    .map(\.partition))
+        }
+        let body = reply.encoded()
+        context.metrics.antiEntropy.comparedBytes += UInt64(FrameHeader.size + body.count)
+        _ = context.send(.merkleCompareReply, request, body, to: peer)
+    }
+
+    /// Breaks the tie when both sides are comparing at once: the node with the lower ID continues,
+    /// and the other waits for its next scheduled comparison.
+    private mutating func yield(to peer: NodeID, _ context: inout NodeContext) {
+        guard peer < context.id else { return }
+        switch peerStates[peer]?.stage {
+        case .comparing, .awaitingRecheck, .rechecking:
+            scheduleNextComparison(peer, wasInSync: false, &context)
+        case .idle, .reconciling, nil: break
+        }
+    }
+
+    package mutating func handleCompareReply(
+        _ message: MerkleCompareReplyMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let state = peerStates[peer] else { return }
+        switch (state.stage, message) {
+        case (.comparing(request), .equal):
+            recordVerified(
+                merkleTree(with: peer, salt: state.salt, context, replica).partitions, peer,
+                &context,
+                &replica)
+            scheduleNextComparison(peer, wasInSync: true, &context)
+        case (.comparing(request), .branches(let hashes)):
+            compareLeaves(hashes, peer, state.salt, &context, &replica)
+        case (.comparing(request), .differing(let partitions)):
+            let differs = PartitionSet(partitions)
+            recordVerified(
+                state.requestedPartitions.filter { !differs.contains($0) }, peer, &context, &replica
+            )
+            if partitions.isEmpty {
+                return scheduleNextComparison(peer, wasInSync: false, &context)
+            }
+            update(peer) { state in
+                state.stage = .awaitingRecheck(partitions)
+                state.deadline = context.now.instant + context.configuration.repair.gracePeriod
+            }
+        case (.rechecking(request, let requested), .differing(let partitions)):
+            handleRecheckResult(requested, differing: partitions, peer, &context, &replica)
+        default: break
+        }
+    }
+
+    private mutating func compareLeaves(
+        _ hashes: [UInt64], _ peer: NodeID, _ salt: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let tree = merkleTree(with: peer, salt: salt, context, replica)
+        var (equal, partitions): ([Partition], [Partition]) = ([], [])
+        for partition in tree.partitions {
+            let branch = Int(partition.number) / MerkleTree.width
+            if branch < hashes.count, hashes[branch] == tree.branch(branch) {
+                equal.append(partition)
+            } else {
+                partitions.append(partition)
+            }
+        }
+        recordVerified(equal, peer, &context, &replica)
+        // The roots differed only because of a write in flight, which has since arrived.
+        guard !partitions.isEmpty else {
+            return scheduleNextComparison(peer, wasInSync: false, &context)
+        }
+        sendComparison(leafMessage(of: partitions, tree, salt), peer, &context) {
+            .comparing($0)
+        }
+    }
+
+    /// Queues the partitions that differed in both comparisons for reconciliation, dirty partitions
+    /// first.
+    private mutating func handleRecheckResult(
+        _ requested: [Partition], differing: [Partition], _ peer: NodeID,
+        _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let differs = PartitionSet(differing)
+        let known = PartitionSet(requested)
+        // Skip recovering partitions, which are already being copied in full.
+        let confirmed = differs.elements.filter {
+            known.contains($0) && replica.state(of: $0, context).countsForQuorum
+        }
+        recordVerified(requested.filter { !differs.contains($0) }, peer, &context, &replica)
+        guard !confirmed.isEmpty else {
+            return scheduleNextComparison(peer, wasInSync: false, &context)
+        }
+        let expected = ReconciliationEncoding.expectedDifferences(
+            differing: confirmed.count,
+            of: context.topology?.partitions(sharedBy: context.id, and: peer).count ?? 0)
+        update(peer) { state in
+            state.recordDifferences(expected, in: confirmed.count)
+            for partition in confirmed { state.differing.insert(partition) }
+            let first = confirmed.filter { state.dirty.contains($0) }
+            let others = confirmed.filter { !state.dirty.contains($0) }
+            state.stage = .reconciling(first + others)
+            state.result = .unchanged
+            state.deadline = .distantFuture
+        }
+        startExchanges(&context, replica)
+    }
+
+    /// Records that the peer's copies of these partitions matched this node's at the time when this
+    /// node sent its comparison request.
+    private mutating func recordVerified(
+        _ partitions: [Partition], _ peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        update(peer) { state in
+            for partition in partitions {
+                state.record(verified: partition, now: context.now.instant)
+            }
+        }
+        guard let sentAt = peerStates[peer]?.requestSentAt else { return }
+        replica.recordMatch(partitions, by: peer, at: sentAt, context)
+    }
+
+    private mutating func recordEqualRoots(
+        _ peer: NodeID, _ tree: MerkleTree, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        // Backdate the match, because the peer's comparison request may have been in transit for
+        // some time.
+        let sentAt = context.now.instant - context.configuration.repair.gracePeriod
+        replica.recordMatch(tree.partitions, by: peer, at: sentAt, context)
+        let jitter = self.jitter()
+        update(peer) { state in
+            for partition in tree.partitions {
+                state.record(inSync: partition, now: context.now.instant)
+            }
+            guard state.stage == .idle, state.deadline != .distantFuture else { return }
+            state.schedule.recordInSync(now: context.now.instant, jitter: jitter)
+            state.deadline = state.schedule.next
+        }
+    }
+
+    /// Returns the peer to the idle stage and schedules the next comparison.
+    private mutating func scheduleNextComparison(
+        _ peer: NodeID, wasInSync: Bool, _ context: inout NodeContext
+    ) {
+        let jitter = self.jitter()
+        let isLinked = context.peers[peer]?.isConnected == true
+        update(peer) { state in
+            state.stage = .idle
+            if wasInSync {
+                state.schedule.recordInSync(now: context.now.instant, jitter: jitter)
+            } else {
+                state.schedule.recordDifference(now: context.now.instant, jitter: jitter)
+            }
+            state.deadline = isLinked ? state.schedule.next : .distantFuture
+        }
+    }
+}
+
+/// Finds the records that differ within partitions whose hashes differ. The peer sends either its
+/// full list of record IDs or more and more of a sketch (a compact encoding of that list, in units
+/// called coded symbols), until the initiator knows which records each side lacks (rule A2).
+extension AntiEntropy {
+    /// Starts as many exchanges (sessions that find and transfer differing records) as the
+    /// concurrency and pacing limits allow, serving peers round-robin.
+    private mutating func startExchanges(
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let now = context.now.instant
+        let isServing = lastServed.map { now - $0 < .milliseconds(100) } ?? false
+        let maxEntries = isServing ? Self.limitsUnderLoad.entries : Self.maxEntries
+        let peers = context.peers.all.map(\.id)
+        let first = latestPeer.flatMap { peers.firstIndex(of: $0) }.map { $0 + 1 } ?? 0
+        for peer in peers[first...] + peers[..<first] {
+            while exchanges.count < Self.maxExchanges,
+                case .reconciling(let remaining)? = peerStates[peer]?.stage, !remaining.isEmpty
+            {
+                guard nextExchange <= now else {
+                    update(peer) { [nextExchange] in $0.deadline = nextExchange }
+                    break
+                }
+                let group = nextGroup(of: remaining, maxEntries: maxEntries, replica)
+                if isServing {
+                    let entries = group.reduce(0) { $0 + replica.store.keys(in: $1) }
+                    nextExchange = now + Self.limitsUnderLoad.pause * entries
+                }
+                update(peer) { state in
+                    state.stage = .reconciling(Array(remaining.dropFirst(group.count)))
+                    state.runningExchanges += 1
+                }
+                latestPeer = peer
+                startExchange(of: group, with: peer, &context, replica)
+            }
+        }
+    }
+
+    /// Returns the longest prefix of `partitions` that fits into one exchange, and at least one
+    /// partition.
+    private func nextGroup(
+        of partitions: [Partition], maxEntries limit: Int, _ replica: borrowing LocalReplica
+    )
+        -> [Partition]
+    {
+        var entries = 0
+        var count = 0
+        while count < partitions.count {
+            entries += replica.store.keys(in: partitions[count])
+            guard count == 0 || entries <= limit else { break }
+            count += 1
+        }
+        return Array(partitions.prefix(count))
+    }
+
+    private mutating func startExchange(
+        of partitions: [Partition], with peer: NodeID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        let id = AntiEntropyExchangeID(peer: peer, number: context.nextID())
+        let salt = random.next()
+        let span = context.beginTrace("merkle repair", .repair, with: peer)
+        span?.set("grepvine.partitions", partitions.count)
+        let limit = HybridTimestamp(
+            context.now.wall + (.zero - context.configuration.repair.gracePeriod))
+        let (entries, digest) = collectEntries(of: partitions, upTo: limit, salt: salt, replica)
+        let deadline = context.now.instant + context.timeouts.operation
+        context.metrics.antiEntropy.exchanges += 1
+        exchanges[id] = AntiEntropyExchange(
+            partitions: partitions, limit: limit, decoder: RatelessIBLTDecoder(entries.map(\.name)),
+            deadline: deadline, span: span)
+        snapshots[id] = ExchangeSnapshot(
+            salt: salt, partitions: PartitionSet(partitions), entries: entries, deadline: deadline)
+        let expected = peerStates[peer]?.expectedDifferences(in: partitions.count) ?? 0
+        let message = SketchMessage.open(
+            SketchMessage.OpenRequest(
+                partitions: partitions, salt: salt, limit: limit, entryCount: UInt32(entries.count),
+                digest: digest, expectedDifferences: UInt32(expected)))
+        send(message, in: id, &context)
+    }
+
+    /// Returns a summary entry for each record of the partitions with a timestamp up to `limit`,
+    /// sorted by entry ID, and the combined digest of these records.
+    private func collectEntries(
+        of partitions: [Partition], upTo limit: HybridTimestamp, salt: UInt64,
+        _ replica: borrowing LocalReplica
+    ) -> ([AntiEntropyEntry], PartitionDigest) {
+        var entries: [AntiEntropyEntry] = []
+        var digest = PartitionDigest.empty
+        for partition in partitions {
+            digest.formSum(
+                with: replica.store.entries(of: partition, upTo: limit, salt: salt, into: &entries))
+        }
+        entries.sort { $0.name < $1.name }
+        return (entries, digest)
+    }
+
+    /// Sends a message of an exchange and adds its size to the metrics.
+    func send<Message: DecodablePeerMessage>(
+        _ message: Message, in id: AntiEntropyExchangeID, _ context: inout NodeContext
+    ) {
+        let body = message.encoded()
+        context.metrics.antiEntropy.sketchedBytes += UInt64(FrameHeader.size + body.count)
+        let outer = context.enter(exchanges[id].map(\.span) ?? context.currentSpan)
+        defer { context.enter(outer) }
+        _ = context.send(Message.kind, id.number, body, to: id.peer)
+    }
+
+    /// Handles a peer's request to start reconciling partitions, or to send more of the sketch from
+    /// which the peer decodes which records differ.
+    package mutating func handleSketch(
+        _ message: SketchMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
+        let reply: SketchReplyMessage
+        switch message {
+        case .open(let opening): reply = openExchange(opening, id, &context, &replica)
+        case .more(let count): reply = continueExchange(after: Int(count), id, &context)
+        }
+        send(reply, in: id, &context)
+    }
+
+    private mutating func openExchange(
+        _ opening: SketchMessage.OpenRequest, _ id: AntiEntropyExchangeID,
+        _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> SketchReplyMessage {
+        guard snapshots.count < Self.maxSnapshots, snapshots[id] == nil else {
+            return .busy
+        }
+        let partitions = PartitionSet(opening.partitions).elements
+        guard partitions.allSatisfy({ replica.state(of: $0, context).countsForQuorum }) else {
+            return .unavailable
+        }
+        let (entries, digest) = collectEntries(
+            of: partitions, upTo: opening.limit, salt: opening.salt, replica)
+        guard digest != opening.digest else {
+            recordMatch(partitions, upTo: opening.limit, by: id.peer, &context, &replica)
+            return .equal
+        }
+        let deadline = context.now.instant + context.timeouts.operation * 2
+        snapshots[id] = ExchangeSnapshot(
+            salt: opening.salt, partitions: PartitionSet(partitions), entries: entries,
+            deadline: deadline)
+        cedePartitions(opening.partitions, to: id.peer, &context)
+        return nextSymbols(
+            after: 0, theirs: Int(opening.entryCount), expected: Int(opening.expectedDifferences),
+            id, &context)
+    }
+
+    /// Returns a time before which all writes have timestamps up to `limit`, even those from a node
+    /// with a fast clock; nil if the cluster time is unknown.
+    private func time(coveredBy limit: HybridTimestamp, _ context: borrowing NodeContext)
+        -> Instant?
+    {
+        guard context.time.isKnown else { return nil }
+        return context.now.instant - (context.now.wall - limit.wall + VersionClock.tolerance)
+    }
+
+    /// Records that both replicas match up to `limit`.
+    private mutating func recordMatch(
+        _ partitions: [Partition], upTo limit: HybridTimestamp, by peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let time = time(coveredBy: limit, context)
+        update(peer) { $0.record(reconciled: partitions, before: time) }
+        if let time { replica.recordMatch(partitions, by: peer, at: time, context) }
+    }
+
+    /// Removes partitions from this node's queue because the peer is reconciling them. If both
+    /// owners find a difference, only one needs to repair it.
+    private mutating func cedePartitions(
+        _ partitions: [Partition], to peer: NodeID, _ context: inout NodeContext
+    ) {
+        guard let state = peerStates[peer], case .reconciling(let remaining) = state.stage,
+            !remaining.isEmpty
+        else { return }
+        let taken = PartitionSet(partitions)
+        let retained = remaining.filter { !taken.contains($0) }
+        update(peer) { $0.stage = .reconciling(retained) }
+        if retained.isEmpty, state.runningExchanges == 0 {
+            self.scheduleNextComparison(peer, wasInSync: false, &context)
+        }
+    }
+
+    private mutating func continueExchange(
+        after count: Int, _ id: AntiEntropyExchangeID, _ context: inout NodeContext
+    ) -> SketchReplyMessage {
+        guard let snapshot = snapshots[id], count <= snapshot.sentSymbols else {
+            return .unavailable
+        }
+        extendDeadlines(id, &context)
+        return nextSymbols(after: count, theirs: snapshot.entries.count, expected: 0, id, &context)
+    }
+
+    /// Returns the next coded symbols of the sketch from which the peer decodes which records
+    /// differ, or the full list of record IDs if that is smaller.
+    private mutating func nextSymbols(
+        after count: Int, theirs: Int, expected: Int, _ id: AntiEntropyExchangeID,
+        _ context: inout NodeContext
+    ) -> SketchReplyMessage {
+        guard let index = snapshots.index(forKey: id) else { return .unavailable }
+        let entries = snapshots.values[index].entries
+        switch ReconciliationEncoding.next(
+            ours: entries.count, theirs: theirs, sent: count, expected: expected)
+        {
+        case .list: return .list(entries.map(\.name))
+        case .symbols(let total):
+            return .symbols(
+                snapshots.values[index].symbols(from: count, to: total),
+                first: UInt32(count), entries: UInt32(entries.count))
+        }
+    }
+
+    /// Handles the peer's reply in an exchange that this node initiated.
+    package mutating func handleSketchReply(
+        _ message: SketchReplyMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
+        guard var exchange = exchanges[id], var decoder = exchange.decoder else { return }
+        extendDeadlines(id, &context)
+        if message == .equal {
+            recordMatch(exchange.partitions, upTo: exchange.limit, by: peer, &context, &replica)
+        }
+        switch message {
+        case .equal, .busy, .unavailable:
+            exchanges[id]?.peerMayHaveState = false
+            finish(id, &context, replica)
+        case .list(let entryIDs):
+            let entries = snapshots[id]?.entries.map(\.name) ?? []
+            let difference = ReconciliationEncoding.difference(entries, entryIDs.sorted())
+            startTransfer(id, ours: difference.ours, theirs: difference.theirs, &context, &replica)
+        case .symbols(let symbols, let first, _):
+            guard Int(first) == decoder.count, !symbols.isEmpty else { return }
+            decoder.add(symbols)
+            if decoder.hasFailed { return finish(id, &context, replica) }
+            if decoder.isComplete {
+                return startTransfer(
+                    id, ours: decoder.ours, theirs: decoder.theirs, &context, &replica)
+            }
+            exchange.decoder = decoder
+            exchange.deadline = context.now.instant + context.timeouts.operation
+            exchanges[id] = exchange
+            send(SketchMessage.more(UInt32(decoder.count)), in: id, &context)
+        }
+    }
+
+    /// Starts the record transfer once the set difference is known: offers the peer the entries
+    /// that it lacks, and fetches the entries that this node lacks.
+    private mutating func startTransfer(
+        _ id: AntiEntropyExchangeID, ours: [UInt64], theirs: [UInt64], _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        context.metrics.antiEntropy.differences += UInt64(ours.count + theirs.count)
+        exchanges[id]?.span?.set("grepvine.differences", ours.count + theirs.count)
+        let partitions = exchanges[id]?.partitions.count ?? 1
+        update(id.peer) {
+            $0.recordDifferences(ours.count + theirs.count, in: partitions)
+        }
+        if context.configuration.plantedBugs.contains(.absenceDeletes) {
+            deleteMissingOnPeer(ours, id, &replica)
+        }
+        let offered = Array(ours.prefix(AntiEntropyFetchMessage.maxEntries))
+        exchanges[id]?.decoder = nil
+        exchanges[id]?.isOffering = !offered.isEmpty
+        exchanges[id]?.isFetching = !theirs.isEmpty
+        if !offered.isEmpty {
+            send(AntiEntropyOfferMessage(offered), in: id, &context)
+        }
+        if !theirs.isEmpty {
+            let partitions = PartitionSet(exchanges[id]?.partitions ?? [])
+            fetch(theirs, of: partitions, id, &context, replica)
+        } else if offered.isEmpty {
+            finish(id, &context, replica)
+        }
+    }
+
+    /// Planted bug: deletes local records because the peer lacks them.
+    private mutating func deleteMissingOnPeer(
+        _ entryIDs: [UInt64], _ id: AntiEntropyExchangeID, _ replica: inout LocalReplica
+    ) {
+        guard let snapshot = snapshots[id] else { return }
+        for entry in entryIDs.compactMap({ snapshot.entry(withID: $0) }) {
+            guard let stored = replica.store.find(entry, salt: snapshot.salt),
+                let record = replica.store.original(of: stored)?.record
+            else { continue }
+            replica.removeWithoutTombstone(record, entry.hash)
+        }
+    }
+
+    /// Ends an exchange that this node initiated, whether or not it succeeded.
+    mutating func finish(
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let exchange = exchanges.removeValue(forKey: id) else { return }
+        snapshots[id] = nil
+        fetches[id] = nil
+        if exchange.peerMayHaveState {
+            let outer = context.enter(exchange.span)
+            send(AntiEntropyFetchMessage.done, in: id, &context)
+            context.enter(outer)
+        }
+        exchange.span?.end(exchange.deadline <= context.now.instant ? .timedOut : nil)
+        let time = time(coveredBy: exchange.limit, context)
+        update(id.peer) { state in
+            state.runningExchanges = max(0, state.runningExchanges - 1)
+            state.result.combine(exchange.result)
+            if exchange.isComplete { state.record(reconciled: exchange.partitions, before: time) }
+        }
+        startExchanges(&context, replica)
+        guard let state = peerStates[id.peer], state.runningExchanges == 0,
+            case .reconciling(let remaining) = state.stage, remaining.isEmpty
+        else { return }
+        // If this node's or the peer's store is full, comparing again soon would not help, so back
+        // off as if the replicas were in sync.
+        scheduleNextComparison(id.peer, wasInSync: state.result == .storeFull, &context)
+        // Nothing reports that space was freed, so that backoff stays short.
+        if state.result == .storeFull {
+            let latest = context.now.instant + context.configuration.repair.interval * 8
+            update(id.peer) { $0.deadline = min($0.deadline, latest) }
+        }
+        // Compare again soon to verify the transfer.
+        guard state.result == .merged else { return }
+        let soon = context.now.instant + context.configuration.repair.gracePeriod
+        update(id.peer) { state in
+            state.schedule.expedite(soon)
+            state.deadline = state.schedule.next
+        }
+    }
+
+    /// Extends the deadlines of an exchange that has made progress.
+    private mutating func extendDeadlines(_ id: AntiEntropyExchangeID, _ context: inout NodeContext)
+    {
+        let deadline = context.now.instant + context.timeouts.operation
+        exchanges[id]?.deadline = deadline
+        fetches[id]?.deadline = deadline
+        snapshots[id]?.deadline = deadline + context.timeouts.operation
+    }
+
+    /// Removes the snapshots, fetches and exchanges that have timed out.
+    package mutating func expireExchanges(
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        for id in snapshots.keys.sorted() where isSnapshotExpired(id, context.linkTime(of: id.peer))
+        {
+            snapshots[id] = nil
+        }
+        for id in fetches.keys.sorted() where isFetchOverdue(id, context.linkTime(of: id.peer)) {
+            fetches[id] = nil
+        }
+        for (id, exchange) in exchanges.sorted(by: { $0.key < $1.key })
+        where exchange.deadline <= context.linkTime(of: id.peer) {
+            finish(id, &context, replica)
+        }
+    }
+}
+
+/// Record transfer of an exchange. Each side pulls the records that it lacks, newest first. It
+/// requests a page only after merging the previous one, and within the bandwidth limit (rule A2).
+extension AntiEntropy {
+    mutating func fetch(
+        _ entryIDs: [UInt64], of partitions: PartitionSet, _ id: AntiEntropyExchangeID,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        fetches[id] = AntiEntropyFetch(
+            entryIDs: entryIDs, partitions: partitions,
+            deadline: context.now.instant + context.timeouts.operation)
+        fetchMore(isFirst: true, id, &context, replica)
+    }
+
+    /// Requests the next page as soon as the bandwidth limit allows.
+    private mutating func fetchMore(
+        isFirst: Bool, _ id: AntiEntropyExchangeID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        fetches[id]?.startsNewBatch = isFirst
+        guard rateLimiter.readyAt <= context.now.instant else {
+            fetches[id]?.isRateLimited = true
+            return context.timers.add(.fetch(id), due: rateLimiter.readyAt)
+        }
+        sendFetch(id, &context, replica)
+    }
+
+    package mutating func resumeFetch(
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let fetch = fetches[id], fetch.isRateLimited else { return }
+        guard rateLimiter.readyAt <= context.now.instant else {
+            return context.timers.add(.fetch(id), due: rateLimiter.readyAt)
+        }
+        sendFetch(id, &context, replica)
+    }
+
+    private mutating func sendFetch(
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard var fetch = fetches[id] else { return }
+        var message = AntiEntropyFetchMessage.next
+        if fetch.startsNewBatch {
+            message = .first(
+                Array(fetch.entryIDs.prefix(AntiEntropyFetchMessage.maxEntries)),
+                HorizonList(fetch.partitions.elements, in: replica.horizons))
+            fetch.entryIDs.removeFirst(
+                min(fetch.entryIDs.count, AntiEntropyFetchMessage.maxEntries))
+        }
+        fetch.isRateLimited = false
+        fetches[id] = fetch
+        extendDeadlines(id, &context)
+        send(message, in: id, &context)
+    }
+
+    /// Starts fetching the entries that the initiator of an exchange offers.
+    package mutating func handleOffer(
+        _ message: AntiEntropyOfferMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
+        guard let snapshot = snapshots[id], fetches[id] == nil,
+            exchanges[id] == nil, !message.entryIDs.isEmpty
+        else { return }
+        fetch(message.entryIDs, of: snapshot.partitions, id, &context, replica)
+    }
+
+    /// Serves a page of records to the peer, or handles the end of its fetch or of the exchange.
+    package mutating func handleFetch(
+        _ message: AntiEntropyFetchMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
+        switch message {
+        case .done:
+            snapshots[id] = nil
+            fetches[id] = nil
+            return
+        case .ended(let result):
+            exchanges[id]?.result.combine(result)
+            exchanges[id]?.isOffering = false
+            return finishIfDone(id, &context, replica)
+        case .first(let entryIDs, let horizons):
+            // Adopt the peer's purge horizons before reading any records from the store.
+            replica.adoptHorizon(horizons, &context)
+            snapshots[id]?.setRequested(entryIDs)
+        case .next: break
+        }
+        guard snapshots[id] != nil else {
+            return sendPage(.unknownExchange, [], id, &context, replica)
+        }
+        extendDeadlines(id, &context)
+        let records = nextPage(id, &context, &replica)
+        let isLast = snapshots[id]?.hasRequested == false
+        sendPage(isLast ? .last : .page, records, id, &context, replica)
+    }
+
+    private mutating func sendPage(
+        _ status: AntiEntropyFetchReplyMessage.Status, _ records: [UInt8],
+        _ id: AntiEntropyExchangeID,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        context.metrics.antiEntropy.sentBytes += UInt64(records.count)
+        let horizons = HorizonList(snapshots[id]?.partitions.elements ?? [], in: replica.horizons)
+        let body = AntiEntropyFetchReplyMessage(status, horizons).encoded(with: records)
+        _ = context.send(.fetchReply, id.number, body, to: id.peer)
+    }
+
+    /// Encodes one page of the requested records that still exist. The first record is included
+    /// even if it exceeds the page size.
+    private mutating func nextPage(
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> [UInt8] {
+        var records: [UInt8] = []
+        guard let salt = snapshots[id]?.salt else { return records }
+        let maxBytes = min(Self.pageBytes, max(4096, context.configuration.repair.bandwidth / 4))
+        if replica.store.hasColdValues {
+            // Prefetch the page's cold values, so that the disk reads run in parallel.
+            for entry in snapshots[id]?.upcomingRequested ?? [] {
+                replica.store.find(entry, salt: salt)?.fetch()
+            }
+        }
+        var corrupt: [Key] = []
+        defer { replica.dropCorrupt(corrupt, &context) }
+        while let entry = snapshots[id]?.popRequested() {
+            guard let stored = replica.store.find(entry, salt: salt) else { continue }
+            guard let record = replica.store.original(of: stored) else {
+                corrupt.append(Key(Array(stored.key)))
+                continue
+            }
+            if !records.isEmpty, records.count + record.size > maxBytes {
+                snapshots[id]?.requeue(entry)
+                break
+            }
+            records.append(contentsOf: record.encoded)
+        }
+        return records
+    }
+
+    /// Merges a received page of records, then requests the next page or ends the fetch.
+    package mutating func handleFetchReply(
+        _ body: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
+        guard let fetch = fetches[id], !fetch.isRateLimited,
+            let (message, records) = AntiEntropyFetchReplyMessage.decode(body)
+        else { return }
+        rateLimiter.spend(records.count, now: context.now.instant)
+        context.metrics.antiEntropy.receivedBytes += UInt64(records.count)
+        // A former owner's page may hold a write that was reported as not applied since (rule C6).
+        guard let topology = context.topology,
+            fetch.partitions.elements.allSatisfy({ topology.isOwner(peer, of: $0) })
+        else { return endFetch(id, &context, replica) }
+        replica.adoptHorizon(message.horizons, &context)
+        guard
+            let merged = replica.mergeCopies(
+                records, from: message.horizons, accepts: { fetch.partitions.contains($0) },
+                &context)
+        else {
+            context.metrics.invalidFrames += 1
+            return endFetch(id, &context, replica)
+        }
+        context.metrics.antiEntropy.applied += UInt64(merged.accepted)
+        context.sendEvictionNotices(merged.evictionNotices, to: id.peer)
+        fetches[id]?.result.combine(merged.result)
+        // The store is full, so the remaining records would be rejected too.
+        if merged.result == .storeFull { return endFetch(id, &context, replica) }
+        switch message.status {
+        case .page: fetchMore(isFirst: false, id, &context, replica)
+        case .last where !fetch.entryIDs.isEmpty: fetchMore(isFirst: true, id, &context, replica)
+        case .last, .unknownExchange: endFetch(id, &context, replica)
+        }
+    }
+
+    private mutating func endFetch(
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let result = fetches.removeValue(forKey: id)?.result ?? .unchanged
+        guard exchanges[id] != nil else {
+            // The peer initiated the exchange and is waiting for the result.
+            send(AntiEntropyFetchMessage.ended(result), in: id, &context)
+            return
+        }
+        exchanges[id]?.result.combine(result)
+        exchanges[id]?.isFetching = false
+        finishIfDone(id, &context, replica)
+    }
+
+    private mutating func finishIfDone(
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let exchange = exchanges[id], exchange.decoder == nil, !exchange.isFetching,
+            !exchange.isOffering
+        else { return }
+        finish(id, &context, replica)
+    }
+}
+
+/// Reports that `owner` has missed writes in the given partitions. A coordinator sends it to that
+/// owner and, for partitions that the coordinator does not own, to the other owners.
+package struct ReplicaBehindMessage: DecodablePeerMessage, Equatable {
+    package static let kind = PeerMessageKind.behind
+
+    var owner: NodeID
+    var partitions: PartitionSet
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 144)
+        body.write(owner)
+        partitions.write(to: &body)
+        return body.bytes
+    }
+
+    init(_ owner: NodeID, _ partitions: PartitionSet) {
+        self.owner = owner
+        self.partitions = partitions
+    }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let owner = reader.readNodeID(),
+            let partitions = PartitionSet(reading: &reader)
+        else { return nil }
+        self.init(owner, partitions)
+    }
+}
+
+/// Handling of owners that missed writes. A coordinator that does not own a partition cannot repair
+/// it, so it notifies the other owners (rule H1).
+extension AntiEntropy {
+    /// Notifies the other owners of a partition that one owner has missed writes in it, for each
+    /// case listed in `unreportedLag`. Reports that could not be sent to any owner are kept for the
+    /// next call.
+    package mutating func reportLaggingOwners(_ context: inout NodeContext) {
+        for lagging in unreportedLag.keys.sorted() {
+            var recipients: [NodeID: PartitionSet] = [:]
+            for partition in unreportedLag[lagging]?.elements ?? [] {
+                let owners = context.topology?.owners(of: partition) ?? []
+                guard owners.contains(lagging), owners.count > 1 else {
+                    unreportedLag[lagging]?.remove(partition)
+                    continue
+                }
+                for owner in owners where owner != lagging {
+                    recipients[owner, default: PartitionSet()].insert(partition)
+                }
+            }
+            for owner in recipients.keys.sorted() {
+                guard let partitions = recipients[owner] else { continue }
+                if context.send(ReplicaBehindMessage(lagging, partitions), 0, to: owner) {
+                    unreportedLag[lagging]?.subtract(partitions)
+                }
+            }
+            if unreportedLag[lagging]?.isEmpty == true { unreportedLag[lagging] = nil }
+        }
+    }
+
+    /// Triggers comparisons, with exponential backoff, while this replica may have missed writes.
+    package mutating func catchUp(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard replica.partitions.takeDueComparison(now: context.now.instant) else { return }
+        compareNow(&context)
+    }
+
+    package mutating func handleBehind(
+        _ message: ReplicaBehindMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard message.owner != context.id else {
+            for partition in message.partitions.elements where context.isOwner(of: partition) {
+                replica.markBehind(partition, context)
+            }
+            return replica.partitions.compareSoon()
+        }
+        for partition in message.partitions.elements
+        where context.isOwner(of: partition)
+            && context.topology?.isOwner(message.owner, of: partition) == true
+        {
+            markDirty(partition, at: message.owner, &context)
+        }
+    }
+}
+
+/// Schedules the scrub of one partition at a time, spread evenly over the scrub period (a day by
+/// default). A scrub verifies checksums and recomputes the digest from the stored records
+/// (rule A3).
+struct ScrubSchedule {
+    private(set) var partition = Partition(number: 0)
+    private(set) var due: Instant
+    private let interval: Duration
+
+    init(period: Duration, now: Instant) {
+        interval = max(
+            .milliseconds(1), .nanoseconds(period.wholeNanoseconds / Int64(Partition.count)))
+        due = now + interval
+    }
+
+    /// Returns the next partition to scrub, or nil if none is due.
+    mutating func next(now: Instant) -> Partition? {
+        guard due <= now else { return nil }
+        defer { partition = Partition(number: (partition.number + 1) % UInt16(Partition.count)) }
+        // Do not catch up in a burst after the process was paused.
+        due = now + interval
+        return partition
+    }
+}
+
+/// Manual repair requests and the status report of `grepvine repair`.
+extension AntiEntropy {
+    /// Handles an operator's repair request, and starts comparisons if it asks for them. Returns a
+    /// failure if this node does not own the requested partition.
+    package mutating func start(_ request: RepairRequest, _ context: inout NodeContext) -> Failure?
+    {
+        if let partition = request.partition, !context.isOwner(of: partition) {
+            let text = "this node is not an owner of partition \(partition.number)"
+            return Failure(.notOwner, text)
+        }
+        guard request.startsRepair else { return nil }
+        if let partition = request.partition {
+            markDirty(partition, &context)
+        } else {
+            compareNow(&context)
+        }
+        return nil
+    }
+
+    package func report(
+        of partition: Partition?, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> RepairReport {
+        var report = RepairReport()
+        var ages: [Duration?] = []
+        var verifiedAges: [Duration?] = []
+        for shared in sharedPartitions(context) where partition.map({ $0 == shared }) ?? true {
+            count(shared, into: &report, context, replica)
+            verifiedAges.append(age(of: shared, context) { $0.verifiedAt })
+            if !hasUnreachableOwner(shared, context) {
+                ages.append(age(of: shared, context) { $0.inSyncAt })
+            }
+        }
+        report.maxTimeSinceInSync = Self.oldest(ages)
+        report.maxTimeSinceReplicated = Self.oldest(verifiedAges)
+        report.running = inProgressCount
+        report.rounds = context.metrics.antiEntropy.rounds
+        report.exchanges = context.metrics.antiEntropy.exchanges
+        report.differences = context.metrics.antiEntropy.differences
+        report.applied = context.metrics.antiEntropy.applied
+        report.sentBytes = context.metrics.antiEntropy.sentBytes
+        report.receivedBytes = context.metrics.antiEntropy.receivedBytes
+        return report
+    }
+
+    private func count(
+        _ partition: Partition, into report: inout RepairReport, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        report.partitions += 1
+        if hasUnreachableOwner(partition, context) { report.unreachable += 1 }
+        if replica.state(of: partition, context).isRecovering { report.recovering += 1 }
+        if peerStates.values.contains(where: { $0.dirty.contains(partition) }) {
+            report.dirty += 1
+        }
+        if peerStates.values.contains(where: { $0.differing.contains(partition) }) {
+            report.differing += 1
+        }
+    }
+
+    /// For each replicated partition, the time since it last matched all other owners; nil if it
+    /// never has.
+    package func inSyncAges(_ context: borrowing NodeContext) -> [Duration?] {
+        sharedPartitions(context).map { age(of: $0, context) { $0.inSyncAt } }
+    }
+
+    /// Counts the partitions in which this node may hold a value that another owner had replaced
+    /// before `time`: those that await a reachable owner, and those that await an unreachable one.
+    func reconciliation(
+        since time: Instant, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> (pending: Int, unreachable: Int) {
+        var counts = (pending: 0, unreachable: 0)
+        for partition in Partition.all where replica.store.keys(in: partition) > 0 {
+            let owners = context.topology?.establishedOwners(of: partition) ?? []
+            let awaited = owners.filter {
+                $0 != context.id
+                    && peerStates[$0]?.reconciledAt[Int(partition.number)] ?? .start <= time
+            }
+            if awaited.contains(where: { context.isReachable($0) }) {
+                counts.pending += 1
+            } else if !awaited.isEmpty {
+                counts.unreachable += 1
+            }
+        }
+        return counts
+    }
+
+    private func sharedPartitions(_ context: borrowing NodeContext) -> [Partition] {
+        guard let topology = context.topology, topology.maxOwnersPerPartition > 1 else { return [] }
+        // Anti-entropy leaves out the destination of a move, which catches up by itself (rule M3).
+        return topology.partitions(ownedBy: context.id).filter {
+            topology.move(of: $0)?.destination != context.id
+        }
+    }
+
+    private func hasUnreachableOwner(_ partition: Partition, _ context: borrowing NodeContext)
+        -> Bool
+    {
+        context.topology?.establishedOwners(of: partition).contains { !context.isReachable($0) }
+            ?? false
+    }
+
+    private static func oldest(_ ages: [Duration?]) -> Duration? {
+        ages.contains(nil) ? nil : ages.compactMap(\.self).max() ?? .zero
+    }
+
+    private func age(
+        of partition: Partition, _ context: borrowing NodeContext,
+        _ times: (AntiEntropyPeerState) -> [Instant?]
+    ) -> Duration? {
+        var oldest = context.now.instant
+        for owner in context.topology?.establishedOwners(of: partition) ?? []
+        where owner != context.id {
+            guard let time = peerStates[owner].flatMap({ times($0)[Int(partition.number)] })
+            else { return nil }
+            oldest = min(oldest, time)
+        }
+        return .milliseconds((context.now.instant - oldest).wholeMilliseconds)
+    }
 }

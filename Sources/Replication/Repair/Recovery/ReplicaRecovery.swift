@@ -11,7 +11,7 @@ package struct ReplicaRecovery {
     }
 
     /// When to retry the partitions that are still recovering.
-    var nextRetry = Instant.distantFuture
+    private var nextRetry = Instant.distantFuture
     /// The time by which all operations involving this node's previous boot have ended. Until then,
     /// a write acknowledged by that boot can still complete by reaching another owner late. Earlier
     /// copies are kept, but only a copy started after this time proves that nothing is missing
@@ -19,7 +19,7 @@ package struct ReplicaRecovery {
     let previousBootDeadline: Instant
     /// Whether each peer was in sync at its first reply. Later replies do not show whether data
     /// survived, because peers that all lost their data recover from each other.
-    private(set) var peerWasInSync: [NodeID: Bool] = [:]
+    private var peerWasInSync: [NodeID: Bool] = [:]
     private(set) var queue: [PullTask] = []
     private var queued: Set<PullTask> = []
     var active: [UInt64: PartitionPull] = [:]
@@ -28,7 +28,7 @@ package struct ReplicaRecovery {
     private var outOfSpace = PartitionSet()
     package var moves = MovePulls()
     /// No further partition is dropped before this time.
-    var nextDropAt = Instant.start
+    private var nextDropAt = Instant.start
 
     static let maxConcurrentPulls = 8
     package static let spaceAdvice =
@@ -38,11 +38,11 @@ package struct ReplicaRecovery {
     ///   previous boot have ended.
     package init(previousBootDeadline: Instant) { self.previousBootDeadline = previousBootDeadline }
 
-    mutating func recordPeerState(_ peer: NodeID, isPeerInSync: Bool) {
+    private mutating func recordPeerState(_ peer: NodeID, isPeerInSync: Bool) {
         if peerWasInSync[peer] == nil { peerWasInSync[peer] = isPeerInSync }
     }
 
-    mutating func clearPeerStates() { peerWasInSync = [:] }
+    private mutating func clearPeerStates() { peerWasInSync = [:] }
 
     /// Queues a pull unless it is already queued or running. The queue is bounded by partitions ×
     /// owners.
@@ -67,7 +67,7 @@ package struct ReplicaRecovery {
     }
 
     /// The sources that have as many pages in flight as their links can carry promptly.
-    var busySources: Set<NodeID> { windows.closed(pagesInFlight) }
+    private var busySources: Set<NodeID> { windows.closed(pagesInFlight) }
 
     private func pagesInFlight(from peer: NodeID) -> Int {
         active.values.count { $0.peer == peer }
@@ -103,6 +103,41 @@ package struct ReplicaRecovery {
     }
 
     package var pendingCount: Int { queue.count + active.count + moves.throttled.count }
+
+    /// A paged copy of one partition from one peer.
+    struct PartitionPull {
+        let partition: Partition
+        let peer: NodeID
+        let purpose: RecoveryPullMessage.Purpose
+        var cursor: UInt64 = 0
+        let startedAt: Instant
+        /// When the outstanding page was requested.
+        var requestedAt = Instant.start
+        /// The local records when the digests were found to differ; nil until then.
+        var fingerprints: [UInt64]?
+        /// The bytes that the rate limit has charged for the outstanding request.
+        var chargedBytes = 0
+        var retriesLeft = 4
+        /// Whether every record received so far could be merged.
+        var isFullyMerged = true
+        /// Whether the peer withheld roots from any of the pages.
+        var mayLackRoots = false
+        /// Hashes of the keys copied so far.
+        var keyHashes: [UInt64] = []
+        var span: OpenSpan?
+
+        /// Whether the next request bypasses the rate limit and the source's window. A joint phase
+        /// must be short, and few catch-ups need more than one small page.
+        var isUrgent: Bool { purpose == .catchUp && cursor == 0 }
+
+        init(
+            _ partition: Partition, from peer: NodeID, for purpose: RecoveryPullMessage.Purpose,
+            _ context: borrowing NodeContext
+        ) {
+            (self.partition, self.peer, self.purpose) = (partition, peer, purpose)
+            startedAt = context.now.instant
+        }
+    }
 }
 
 /// The recovery protocol: a node that has lost its data pulls each partition from the other owners,
@@ -445,5 +480,251 @@ extension ReplicaRecovery {
                         + " all replicas restarted together; restart nodes one at a time and"
                         + " wait until each is ready"),
             ])
+    }
+}
+
+/// The scheduling state of the pulls that receive moving partitions.
+package struct MovePulls {
+    package var pacer = TransferPacer()
+    /// Pulls that wait for the rate limit before they request their next page.
+    var throttled: [ReplicaRecovery.PartitionPull] = []
+    /// Partitions and sources whose last pull failed. They are tried again after the next tick.
+    var postponed = PartitionSet()
+    var avoidedSources: Set<NodeID> = []
+    /// Whether the last page was rejected for lack of memory or disk space.
+    var isOutOfSpace = false
+    /// When to continue with throttled pulls or with dropping partitions.
+    var resumeAt = Instant.distantFuture
+
+    /// The most partitions that a node copies ahead of their joint phase. An older copy would
+    /// only make the catch-up longer.
+    static let maxCopiedAhead = 128
+    /// The number of records after which dropping partitions yields to clients.
+    static let dropSliceRecords = 256
+}
+
+/// Receives the partitions that move to this node, and drops those that have moved away
+/// (docs/design/topology.md).
+extension ReplicaRecovery {
+    package var nextWake: Instant { min(nextRetry, moves.resumeAt) }
+
+    package mutating func wake(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        if nextRetry <= context.now.instant { retry(&context, replica) }
+        if moves.resumeAt <= context.now.instant { advanceMoves(&context, &replica) }
+    }
+
+    /// Returns the state of the transfers, for this node's `RebalanceReport`.
+    package func reportFlags(_ replica: borrowing LocalReplica) -> RebalanceReport.Flags {
+        let flags: RebalanceReport.Flags = isReceiving ? .isReceiving : []
+        return lacksSpace(replica) || moves.isOutOfSpace ? flags.union(.isOutOfSpace) : flags
+    }
+
+    /// Whether this node is working on a move, so that its report will change soon.
+    package var isReceiving: Bool {
+        !moves.throttled.isEmpty || active.values.contains { $0.purpose != .recovery }
+    }
+
+    private func partitions(pulledFor purpose: RecoveryPullMessage.Purpose) -> PartitionSet {
+        var partitions = PartitionSet()
+        func add(_ pull: PartitionPull) {
+            if pull.purpose == purpose { partitions.insert(pull.partition) }
+        }
+        for pull in active.values { add(pull) }
+        for pull in moves.throttled { add(pull) }
+        return partitions
+    }
+
+    /// Discards what would corrupt the partitions that come to this node.
+    private func prepareStore(
+        for new: Topology, after old: Topology?, changed: PartitionSet,
+        _ context: borrowing NodeContext, _ replica: inout LocalReplica
+    ) {
+        let id = context.id
+        guard let old else {
+            // A restarted node assumes that it may have evicted any older record, and would reject
+            // the rest of a copy.
+            guard replica.store.hasEvicted else { return }
+            for partition in Partition.all where !new.establishedOwners(of: partition).contains(id)
+            {
+                replica.forgetEvictions(of: partition)
+            }
+            return
+        }
+        // Only a partition that was given up arrives without a joint phase. A copy of it may be
+        // partial, or hold keys that were deleted since.
+        for partition in changed.elements
+        where !old.isOwner(id, of: partition) && new.establishedOwners(of: partition).contains(id) {
+            _ = replica.drop(partition)
+        }
+    }
+
+    /// Retries the moves that have failed. Must be called periodically.
+    package mutating func tickMoves(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        if moves.postponed.isEmpty { moves.avoidedSources = [] }
+        if !moves.isOutOfSpace || !context.configuration.plantedBugs.contains(.abandonedMoves) {
+            moves.postponed = PartitionSet()
+        }
+        syncCatchUps(&replica)
+        advanceMoves(&context, &replica)
+    }
+
+    /// Starts the pulls that the limits allow, and records the catch-ups that are complete.
+    package mutating func advanceMoves(_ context: inout NodeContext, _ replica: inout LocalReplica)
+    {
+        moves.resumeAt = .distantFuture
+        dropObsoletePartitions(&context, &replica)
+        guard let topology = context.topology, topology.plan != nil else { return }
+        if context.topologyVerifiedAt != nil {
+            startCatchUps(topology, &context, &replica)
+            startCopies(topology, &context, &replica)
+        }
+        sendThrottledPulls(&context, replica)
+        // One checkpoint covers the catch-ups of a whole epoch, or those of one tick.
+        if replica.moves.needsSync, partitions(pulledFor: .catchUp).isEmpty {
+            syncCatchUps(&replica)
+        }
+        if replica.moves.endSync(durableSequence: replica.persistence.durableSequence) {
+            context.events.append(.transfersAdvanced)
+        }
+    }
+
+    private func syncCatchUps(_ replica: inout LocalReplica) {
+        guard replica.moves.needsSync else { return }
+        let sequence = replica.isPersistent ? replica.requestCheckpoint() : 0
+        replica.moves.beginSync(sequence: sequence)
+    }
+
+    private mutating func dropObsoletePartitions(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard replica.moves.dropCount > 0 else { return }
+        var dropped = 0
+        while nextDropAt <= context.now.instant, dropped < MovePulls.dropSliceRecords,
+            let partition = replica.moves.takeObsoletePartition()
+        {
+            dropped += replica.drop(partition)
+        }
+        context.metrics.rebalance.droppedRecords += UInt64(dropped)
+        if dropped > 0 { nextDropAt = context.now.instant + .milliseconds(2) }
+        if replica.moves.dropCount > 0 { moves.resumeAt = nextDropAt }
+    }
+
+    private mutating func startCatchUps(
+        _ topology: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let running = partitions(pulledFor: .catchUp)
+        var slots = context.configuration.rebalance.concurrency - running.count
+        var wanted = replica.moves.catchingUp
+        wanted.subtract(moves.postponed)
+        wanted.subtract(running)
+        while slots > 0, let partition = wanted.popFirst() {
+            guard replica.partitions.countsForQuorum(partition) else { continue }
+            let done = replica.moves.finishedSources[partition] ?? []
+            guard let missing = missingSources(of: partition, besides: done, topology, context)
+            else { continue }
+            if missing.isEmpty {
+                replica.moves.finishCatchUp(of: partition, clock: context.clock.latest)
+                context.metrics.rebalance.receivedPartitions += 1
+            }
+            // The sources are read in turn, so that the second sends only what the first lacked.
+            guard let source = missing.first else { continue }
+            moves.throttled.insert(
+                PartitionPull(partition, from: source, for: .catchUp, context), at: 0)
+            slots -= 1
+        }
+    }
+
+    /// The old owners with which a catch-up must continue (rule M3); nil if too few are reachable.
+    /// The owner that gives up its replica is always a source while it is reachable, because it may
+    /// be the only one with a write at level ONE.
+    private func missingSources(
+        of partition: Partition, besides done: [NodeID], _ topology: Topology,
+        _ context: borrowing NodeContext
+    ) -> [NodeID]? {
+        let owners = topology.establishedOwners(of: partition)
+        let quorum = topology.establishedQuorum(of: partition)
+        var needed = min(quorum, owners.count { $0 != context.id }) - done.count
+        let leaving = topology.move(of: partition)?.source
+        let candidates = sources(among: owners, preferring: leaving, context)
+            .filter { !done.contains($0) }
+        if let leaving, candidates.first == leaving { needed = max(needed, 1) }
+        if context.configuration.plantedBugs.contains(.singleSource) {
+            return done.isEmpty ? candidates.last.map { [$0] } : []
+        }
+        return candidates.count >= needed ? Array(candidates.prefix(max(0, needed))) : nil
+    }
+
+    /// The reachable owners other than this node, in the order in which to try them.
+    private func sources(
+        among owners: [NodeID], preferring preferred: NodeID?, _ context: borrowing NodeContext
+    ) -> [NodeID] {
+        let reachable = owners.filter { $0 != context.id && context.isReachable($0) }
+        let ordered = reachable.filter { $0 == preferred } + reachable.filter { $0 != preferred }
+        return ordered.filter { !moves.avoidedSources.contains($0) }
+            + ordered.filter(moves.avoidedSources.contains)
+    }
+
+    private mutating func startCopies(
+        _ topology: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let running = partitions(pulledFor: .copy)
+        var slots = min(
+            context.configuration.rebalance.concurrency - running.count,
+            MovePulls.maxCopiedAhead - replica.moves.copied.count - running.count)
+        guard slots > 0 else { return }
+        var wanted = replica.moves.learning
+        for other in [replica.moves.copied, moves.postponed, running] {
+            wanted.subtract(other)
+        }
+        while slots > 0, let partition = wanted.popFirst() {
+            let owners = topology.establishedOwners(of: partition)
+            // Without an owner that leaves, spread the load over all of them.
+            let preferred =
+                topology.nextMove(of: partition)?.source
+                ?? owners[Int(partition.number) % owners.count]
+            guard let source = sources(among: owners, preferring: preferred, context).first else {
+                continue
+            }
+
+            moves.throttled.append(PartitionPull(partition, from: source, for: .copy, context))
+            slots -= 1
+        }
+    }
+
+    private mutating func sendThrottledPulls(
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        while case let busy = busySources,
+            let index = moves.throttled.firstIndex(where: { $0.isUrgent || !busy.contains($0.peer) }
+            )
+        {
+            let isUrgent = moves.throttled[index].isUrgent
+            let readyAt = moves.pacer.readyAt(context)
+            guard isUrgent || readyAt <= context.now.instant else {
+                moves.resumeAt = min(moves.resumeAt, readyAt)
+                context.metrics.rebalance.throttledRequests += 1
+                return
+            }
+            var pull = moves.throttled.remove(at: index)
+            pull.chargedBytes = isUrgent ? 0 : moves.pacer.recordRequest(context)
+            requestPage(of: pull, &context, replica)
+        }
+    }
+
+    /// Records the end of a pull for a move.
+    private mutating func finishMovePull(
+        _ pull: PartitionPull, isComplete: Bool, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        if !isComplete {
+            moves.postponed.insert(pull.partition)
+            context.metrics.rebalance.retriedTransfers += 1
+        } else if pull.purpose == .copy {
+            replica.moves.recordCopy(of: pull.partition)
+        } else {
+            replica.moves.recordCatchUp(of: pull.partition, with: pull.peer)
+        }
+        advanceMoves(&context, &replica)
+        if !isReceiving { context.events.append(.transfersAdvanced) }
     }
 }
