@@ -189,7 +189,7 @@ struct ScriptTests {
         "a script that returns an error reply writes exactly once",
         arguments: [
             "redis.error_reply('BUSY later')", "redis.pcall('nonsense')",
-            "{err = '\(ScriptError.needsTransaction)'}",
+            "{err = 'ERR the script needs a transaction'}",
         ], [["0"], ["1", "n"], ["2", "n", "other"]])
     func errorReplyKeepsWrites(_ result: String, _ keys: [String]) {
         let command = ["EVAL", "redis.call('incr', 'n') return \(result)"] + keys

@@ -67,4 +67,6 @@ package struct CommandTraits: OptionSet, Sendable {
     package static let keepsCaching = Self(rawValue: 1 << 24)
     /// The command reads keys, but a client cannot cache its reply.
     package static let uncached = Self(rawValue: 1 << 25)
+    /// The command's duration is left out of the latency histograms.
+    package static let untimed = Self(rawValue: 1 << 26)
 }

@@ -55,6 +55,7 @@ package struct CommandRule: Hashable, Sendable {
         (self.name, self.categories) = (name, categories)
     }
 
+    // The command table is in a higher module. `RedisPermissionTests` compares it with these rules.
     package static let get = Self("get", [.read, .string, .fast])
     package static let set = Self("set", [.write, .string, .slow])
     package static let delete = Self("del", [.keyspace, .write, .slow])

@@ -27,6 +27,8 @@ package enum CommandReply: Hashable, Sendable {
     /// are part of the protocol.
     package enum ErrorCode: UInt8, Sendable {
         case other, wrongType, tooLarge, invalidJSON, schemaViolation, notInteger
+        /// A key's proposer has declined a script, which its sender then runs as a transaction.
+        case needsTransaction
     }
 
     /// The nested replies of an aggregate; empty for any other reply.

@@ -8,7 +8,8 @@ import GrepvineTransport
 
 /// A parsed command with the partition and hash of its first argument, which is usually the key.
 struct ParsedCommand {
-    /// The commands that the parser and the fast path recognise without the command table.
+    /// The commands that the parser and the fast path recognise without the command table, whose
+    /// lookup would add a string and its hash to every GET and SET.
     enum Kind {
         case get, set, setex
         /// EVAL or EVALSHA, whose first argument is not a key.

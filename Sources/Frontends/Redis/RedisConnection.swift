@@ -1028,7 +1028,7 @@ extension RedisConnection {
     /// has declined. Returns false if the response is final.
     private func continueScript(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
         guard singleKeyScript?.number == number, let (_, key, command) = singleKeyScript.take(),
-            case .atomic(.error(ScriptError.needsTransaction, _), _) = response
+            case .atomic(.error(_, .needsTransaction), _) = response
         else { return false }
         let arguments = Array(command.arguments[2...])
         let script = Transaction(
@@ -1426,8 +1426,6 @@ extension RedisConnection {
 
 /// Notes the commands and errors of a Redis connection for the metrics and the slow log.
 extension RedisConnection {
-    private static let grepNumber = RESPCommandSpec.number(of: "grep")
-
     /// Whether commands have their replies and are not yet in the node's metrics.
     package var hasAnsweredRequests: Bool { !answered.isEmpty }
 
@@ -1457,6 +1455,7 @@ extension RedisConnection {
             return recordImmediateReply(spec.number)
         }
         var timer = CommandLatencyTimer(spec.number, arguments, at: readTime)
+        timer.isTimed = !spec.traits.contains(.untimed)
         timer.isLogged = !spec.traits.contains(.skipMonitor)
         if pendingCommand != nil { pendingCommand?.timer = timer } else { attach(timer) }
     }
@@ -1464,7 +1463,7 @@ extension RedisConnection {
     /// Gives the timer to the newest entry of the queue, which is the last one of its command.
     func attach(_ timer: CommandLatencyTimer) {
         var timer = timer
-        timer.isTimed = timer.spec != Self.grepNumber && !isBlocked
+        if isBlocked { timer.isTimed = false }
         queue.attach(timer)
     }
 

@@ -25,10 +25,6 @@ package enum ScriptError {
     package static let noEngine =
         "ERR scripting is not enabled on this node: start it with --scripting on or, if it is"
         + " embedded, import GrepvineScripting and set configuration.node.scriptEngine = .lua"
-
-    /// The error with which a key's Paxos proposer declines to run a script as a single-key atomic
-    /// command. The node that received the script then runs it as a transaction.
-    package static let needsTransaction = "ERR the script touches more keys than it was given"
 }
 
 extension LocalReplica {
@@ -50,7 +46,8 @@ extension AtomicCommand {
         on key: Key, value: inout StoredValue?, isDelete: inout Bool, _ commandContext: Context,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> CommandReply {
-        guard let engine = context.scriptEngine else { return .error(ScriptError.needsTransaction) }
+        let declined = CommandReply.error("ERR the script needs a transaction", .needsTransaction)
+        guard let engine = context.scriptEngine else { return declined }
         var transaction = TransactionContext([key: value], commandContext)
         // Only a transaction may run for long, and can wait for memory.
         transaction.meter = RunMeter(
@@ -66,9 +63,7 @@ extension AtomicCommand {
                 ? nil : replica.localChunks(keys, &context)
         }
         _ = transaction.keep(reply)
-        // A script that itself returns this error is rerun too, so it must not write here.
-        let declined = CommandReply.error(ScriptError.needsTransaction)
-        guard transaction.missingInput == nil, transaction.messages.isEmpty, reply != declined,
+        guard transaction.missingInput == nil, transaction.messages.isEmpty,
             transaction.meter.exceeded == nil
         else { return declined }
         value = transaction.values[key] ?? nil

@@ -17,7 +17,8 @@ enum GrepCommands {
             "grep", -2, "grepvine",
             "Returns the lines that match a pattern across all values in the cluster, and"
                 + " whether the result is complete. Options: "
-                + optionNames.joined(separator: ", ") + ".", categories: .read, reach: .listing,
+                + optionNames.joined(separator: ", ") + ".", traits: .untimed, categories: .read,
+            reach: .listing,
             exec: .handler({ grep($0, isInExec: true, $1, node: &$2, output: &$3) })
         ) { grep($0, $1, node: &$2, output: &$3) }
     ]

@@ -166,8 +166,7 @@ enum PubSubCommands {
         }
         var format = ReplyFormat.commandReply
         if case .matching = query, !client.caller.permissions.isUnrestricted {
-            format = .channels(
-                CommandRule("pubsub|" + subcommand.lowercasedKeyword, [.pubSub, .slow]))
+            format = .channels(client.rule(of: arguments))
         }
         let number = client.reserveReply(format)
         node.pubSub.pollSubscribers(query, number, &node.context)

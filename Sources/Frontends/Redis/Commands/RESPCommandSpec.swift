@@ -69,7 +69,10 @@ struct RESPCommandSpec: Sendable {
     private static let byName = Dictionary(uniqueKeysWithValues: table.map { ($0.name, $0) })
 
     /// Returns the table index of a command. The command must exist.
-    static func number(of name: String) -> Int { byName[name]?.number ?? 0 }
+    static func number(of name: String) -> Int {
+        guard let spec = byName[name] else { preconditionFailure("\(name) is not a command") }
+        return spec.number
+    }
 
     /// Looks up a command by its case-insensitive name.
     static func named(_ name: UnsafeRawBufferPointer) -> RESPCommandSpec? {

@@ -38,12 +38,16 @@ struct RedisCommandContext {
 
     /// Returns the keys that a command may list or count for the client; nil for all keys.
     func scope(of command: RESPArguments) -> KeyScope? {
-        guard !connection.caller.isUnrestricted else { return nil }
+        connection.caller.isUnrestricted ? nil : connection.caller.scope(for: rule(of: command))
+    }
+
+    /// Returns the ACL rule of a known command or subcommand.
+    func rule(of command: RESPArguments) -> CommandRule {
         let access = RESPCommandSpec.named(command[0])?.access
         guard let rule = access?.form(count: command.count, { Array(command[$0]) })?.rule else {
             preconditionFailure("a command without a rule reached its handler")
         }
-        return connection.caller.scope(for: rule)
+        return rule
     }
 
     /// Writes a reply, which is sent after the replies to all earlier commands.
