@@ -196,8 +196,7 @@ struct CommandBatch: ~Copyable {
         for parsed in commands where parsed.command.count > 2 && parsed.kind != .set {
             guard let keys = RESPCommandSpec.named(decoder[parsed.command, 0])?.keys, keys.step > 0
             else { continue }
-            let last = keys.last < 0 ? parsed.command.count + keys.last : keys.last
-            for number in stride(from: keys.first, through: last, by: keys.step) where number > 1 {
+            for number in keys.fixed(in: parsed.command.count) where number > 1 {
                 let key = decoder[parsed.command, number]
                 let hash = node.replica.store.hash(
                     of: key, partition: Slot(of: key.bytes).partition)

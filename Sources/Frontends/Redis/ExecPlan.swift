@@ -122,21 +122,19 @@ extension RedisConnection {
             }
             if output.count + queue.bytes > limit, step.spec.definition.route != .select {
                 let outcome = step.position == nil ? "was not executed" : "was executed"
-                reply(&output) {
-                    $0.appendError(
-                        "ERR reply exceeds the limit of \(maxReplySize) bytes; the"
-                            + " command \(outcome)")
-                }
+                reply(
+                    error: "ERR reply exceeds the limit of \(maxReplySize) bytes; the"
+                        + " command \(outcome)", &output)
             } else if let position = step.position, !step.usesHandler {
                 let (encoder, version) = (encoder, state.version)
                 reply(&output) { encoder.append(replies[position], to: step, version, &$0) }
             } else if step.position == nil, let error = refusal(ofDeferred: step, node: &node) {
-                reply(&output) { $0.appendError(error) }
+                reply(error: error, &output)
             } else if step.spec.definition.isScript {
                 let message =
                     node.context.scriptEngine == nil
                     ? ScriptError.noEngine : ScriptingCommands.error(forCall: step.arguments)
-                reply(&output) { $0.appendError(message) }
+                reply(error: message, &output)
             } else {
                 var handler = step.spec.handler
                 if case .handler(let replacement) = step.spec.execRole { handler = replacement }

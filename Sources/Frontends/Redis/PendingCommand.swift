@@ -55,7 +55,7 @@ struct PendingCommand {
     var timer: CommandLatencyTimer?
 
     init(
-        _ requestKind: RequestKind, _ format: ReplyFormat, requestCount: Int,
+        _ requestKind: RequestKind, _ format: ReplyFormat, requestCount: Int = 1,
         isBarrier: Bool = false, waitsForEarlierCommands: Bool = false
     ) {
         self.requestKind = requestKind
@@ -64,6 +64,11 @@ struct PendingCommand {
         self.requestCount = requestCount
         self.isBarrier = isBarrier
         self.waitsForEarlierCommands = isBarrier || waitsForEarlierCommands
+    }
+
+    /// A transaction does not overlap with other commands of its client.
+    init(_ transaction: Transaction, _ format: ReplyFormat = .commandReply) {
+        self.init(.transaction(transaction), format, isBarrier: true)
     }
 
     /// Marks the command as failed if request `number` is one of its own.

@@ -110,7 +110,7 @@ extension RedisConnection {
             error = "EXECABORT Transaction discarded because of: " + error
         }
         state.multiState?.isAborted = true
-        reply(&output) { $0.appendError(error) }
+        reply(error: error, &output)
         return false
     }
 

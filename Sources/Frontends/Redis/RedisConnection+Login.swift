@@ -23,13 +23,13 @@ extension RedisConnection {
         _ credentials: Credentials, hello: HelloOptions?, node: inout Node, output: inout IOBuffer
     ) {
         guard pendingLogin == nil else {
-            return reply(&output) { $0.appendError("ERR another login is in progress") }
+            return reply(error: "ERR another login is in progress", &output)
         }
         // A caller with all rights can list the users, so a quick answer tells it nothing new.
         if caller.isUnrestricted, credentials.tokenID == nil, let name = credentials.user,
             !name.isEmpty, node.access.user(named: name) == nil
         {
-            return reply(&output) { $0.appendError(Self.wrongPassword) }
+            return reply(error: Self.wrongPassword, &output)
         }
         let number = queue.nextNumber
         var failure: Failure?

@@ -264,7 +264,7 @@ package final class RedisConnection {
         _ violation: RESPLimitViolation, _ node: borrowing Node, _ output: inout IOBuffer
     ) {
         guard caller.isAuthenticated else {
-            reply(&output) { $0.appendError("ERR Protocol error: unauthenticated bulk length") }
+            reply(error: "ERR Protocol error: unauthenticated bulk length", &output)
             isClosing = true
             return
         }
@@ -277,11 +277,11 @@ package final class RedisConnection {
         state.multiState?.isAborted = true
         // The database prefix may be what made the command too large.
         prefixedCommand = PrefixedCommand()
-        reply(&output) { $0.appendError(text) }
+        reply(error: text, &output)
     }
 
     private func closeWithError(_ error: RESPProtocolError, _ output: inout IOBuffer) {
-        reply(&output) { $0.appendError("ERR \(error)") }
+        reply(error: "ERR \(error)", &output)
         isClosing = true
     }
 
@@ -356,23 +356,19 @@ package final class RedisConnection {
                 output: &output)
         }
         guard let spec = known else {
-            return reply(&output) { $0.appendError(unknownCommandError(command)) }
+            return reply(error: unknownCommandError(command), &output)
         }
         guard spec.accepts(arguments: command.count) else {
-            return reply(&output) {
-                $0.appendError("ERR wrong number of arguments for '\(spec.name)' command")
-            }
+            return reply(error: "ERR wrong number of arguments for '\(spec.name)' command", &output)
         }
         guard !state.isInSubscribedMode || spec.traits.contains(.allowedWhileSubscribed) else {
-            return reply(&output) {
-                $0.appendError(
-                    "ERR Can't execute '\(spec.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE /"
-                        + " PING / QUIT / RESET are allowed in this context")
-            }
+            return reply(
+                error: "ERR Can't execute '\(spec.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE /"
+                    + " PING / QUIT / RESET are allowed in this context", &output)
         }
         let arguments = batch.arguments(of: command)
         if let moved = ClusterCommands.redirection(spec, arguments, node) {
-            return reply(&output) { $0.appendError(moved) }
+            return reply(error: moved, &output)
         }
         recordCall(spec.number)
         if commandStats.isMonitored, !spec.traits.contains(.skipMonitor) {
@@ -506,7 +502,7 @@ extension RedisConnection {
         case .needsCoordinator: return false
         case .absent: output.appendNull(state.version)
         case .value(let record) where record.contentType.isCollection:
-            reply(&output) { $0.appendError(ErrorReply.wrongType) }
+            reply(error: ErrorReply.wrongType, &output)
         case .value(let record):
             guard node.context.mayReply(with: record.valueLength, to: id) else { return false }
             output.appendBulk(record.value)
@@ -536,7 +532,7 @@ extension RedisConnection {
             expiry: write.expiry, level: state.writeLevel)
         {
         case .needsCoordinator: return false
-        case .overloaded: reply(&output) { $0.appendError(ErrorReply.outOfMemory(node)) }
+        case .overloaded: reply(error: ErrorReply.outOfMemory(node), &output)
         case .written: output.appendOK()
         }
         recordCall(write.number)
@@ -1100,6 +1096,10 @@ extension RedisConnection {
         let start = output.count
         write(&output)
         countIfError(in: output, at: start)
+    }
+
+    func reply(error text: String, _ output: inout IOBuffer) {
+        reply(&output) { $0.appendError(text) }
     }
 
     /// Handles the node's response to request `number`, then writes every reply that is complete

@@ -15,7 +15,7 @@ enum ACLSubcommands {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let rest = arguments.dropFirst(2).compactMap { String(validating: $0, as: UTF8.self) }
         guard rest.count == arguments.count - 2 else {
-            return client.reply(&output) { $0.appendError("ERR ACL arguments must be UTF-8") }
+            return client.reply(error: "ERR ACL arguments must be UTF-8", &output)
         }
         func submit(_ request: AccessRequest, _ reply: Reply) {
             let id = client.reserveReply(.access(reply), isBarrier: true)
@@ -36,7 +36,7 @@ enum ACLSubcommands {
         case ("CAT", 1):
             let name = String(argument: arguments[2]).lowercasedKeyword
             guard let category = CommandCategories(name: name) else {
-                return client.reply(&output) { $0.appendError("ERR Unknown category '\(name)'") }
+                return client.reply(error: "ERR Unknown category '\(name)'", &output)
             }
             let rules = RedisCommandNames.rules.filter { $0.categories.contains(category) }
             client.reply(&output) { append(rules.map(\.name), to: &$0) }
@@ -116,7 +116,7 @@ enum ACLSubcommands {
             return client.reply(&output) { $0.appendOK() }
         }
         guard let count = Int(argument), count >= 0 else {
-            return client.reply(&output) { $0.appendError(RESPArgumentError.notInteger.text) }
+            return client.reply(error: RESPArgumentError.notInteger.text, &output)
         }
         let scope = client.caller.permissions.scope(for: .administrative("acl|log"))
         let entries = node.access.log.entries

@@ -21,9 +21,7 @@ enum ClientSubcommands {
         case ("SETNAME", 3):
             let name = String(argument: arguments[2])
             guard ClientState.isValidName(name) else {
-                return client.reply(&output) {
-                    $0.appendError(ErrorReply.invalidName("Client names"))
-                }
+                return client.reply(error: ErrorReply.invalidName("Client names"), &output)
             }
             client.state.name = name
             client.reply(&output) { $0.appendOK() }
@@ -33,7 +31,7 @@ enum ClientSubcommands {
             do throws(RESPArgumentError) {
                 list(client, try ClientFilter(arguments), &node)
             } catch {
-                client.reply(&output) { $0.appendError(error.text) }
+                client.reply(error: error.text, &output)
             }
         case ("KILL", 3...): kill(client, arguments, &node, &output)
         case ("GETREDIR", 2): client.reply(&output) { $0.appendInteger(client.state.redirection) }
@@ -47,7 +45,7 @@ enum ClientSubcommands {
                 arguments.count == 4 ? String(argument: arguments[3]).uppercasedKeyword : "TIMEOUT"
             guard let target = UInt64(String(argument: arguments[2])),
                 ["TIMEOUT", "ERROR"].contains(reason)
-            else { return client.reply(&output) { $0.appendError("ERR syntax error") } }
+            else { return client.reply(error: "ERR syntax error", &output) }
             let wasUnblocked = node.unblock(target, withError: reason == "ERROR")
             client.reply(&output) { $0.appendInteger(wasUnblocked ? 1 : 0) }
         case ("CACHING", 3): TrackingSubcommands.setCaching(client, arguments, &output)
@@ -107,12 +105,7 @@ enum ClientSubcommands {
                             + " as BLPOP."
                     ),
                 ], &output)
-        default:
-            client.reply(&output) {
-                $0.appendError(
-                    "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
-                        + " Try CLIENT HELP.")
-            }
+        default: client.rejectSubcommand("CLIENT", subcommand, &output)
         }
     }
 
@@ -127,7 +120,7 @@ enum ClientSubcommands {
         case "ON":
             client.replySuppression = .none
             client.reply(&output) { $0.appendOK() }
-        default: client.reply(&output) { $0.appendError("ERR syntax error") }
+        default: client.reply(error: "ERR syntax error", &output)
         }
     }
 
@@ -137,15 +130,13 @@ enum ClientSubcommands {
         let attribute = String(argument: arguments[2])
         let value = String(argument: arguments[3])
         guard ClientState.isValidName(value) else {
-            return client.reply(&output) { $0.appendError(ErrorReply.invalidName(attribute)) }
+            return client.reply(error: ErrorReply.invalidName(attribute), &output)
         }
         switch attribute.uppercasedKeyword {
         case "LIB-NAME": client.state.library.name = value
         case "LIB-VER": client.state.library.version = value
         default:
-            return client.reply(&output) {
-                $0.appendError("ERR Unrecognized option '\(attribute)'")
-            }
+            return client.reply(error: "ERR Unrecognized option '\(attribute)'", &output)
         }
         client.reply(&output) { $0.appendOK() }
     }
@@ -176,7 +167,7 @@ enum ClientSubcommands {
             let number = client.reserveReply(arguments.count == 3 ? .clientKill : .commandReply)
             node.context.effects.append(.disconnect(filter, number))
         } catch {
-            client.reply(&output) { $0.appendError(error.text) }
+            client.reply(error: error.text, &output)
         }
     }
 }

@@ -86,11 +86,11 @@ enum ClusterCommands {
             client.reply(&output) { $0.appendInteger(Int(slot.number)) }
         case ("COUNTKEYSINSLOT", 3), ("GETKEYSINSLOT", 4):
             guard let number = UInt16(String(argument: arguments[2])), number < Slot.count else {
-                return client.reply(&output) { $0.appendError("ERR Invalid slot") }
+                return client.reply(error: "ERR Invalid slot", &output)
             }
             let limit = arguments.count == 4 ? Int(String(argument: arguments[3])) : .max
             guard let limit, limit >= 0 else {
-                return client.reply(&output) { $0.appendError("ERR Invalid number of keys") }
+                return client.reply(error: "ERR Invalid number of keys", &output)
             }
             let scope = client.scope(of: arguments)
             let keys = Self.keys(
@@ -145,12 +145,7 @@ enum ClusterCommands {
                     ("SHARDS", "Return each master and its slot ranges."),
                     ("SLOTS", "Return each slot range and its master."),
                 ], &output)
-        default:
-            client.reply(&output) {
-                $0.appendError(
-                    "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
-                        + " Try CLUSTER HELP.")
-            }
+        default: client.rejectSubcommand("CLUSTER", subcommand, &output)
         }
     }
 

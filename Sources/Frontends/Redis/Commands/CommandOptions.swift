@@ -51,7 +51,9 @@ struct SetOptions {
     init(_ arguments: RESPArguments, now: WallTime) throws(RESPArgumentError) {
         var index = 3
         while index < arguments.count {
-            guard let format = Self.expiryFormats[Self.option(arguments[index])],
+            guard
+                let format = Self.expiryFormats[
+                    String(argument: arguments[index]).uppercasedKeyword],
                 expiration == .never, index + 1 < arguments.count
             else { throw .syntax }
             let argument = String(decoding: arguments[index + 1], as: UTF8.self)
@@ -79,10 +81,6 @@ struct SetOptions {
 
     private static let atomicOptions = ["nx", "xx", "ifeq", "get", "keepttl"].map {
         Array($0.utf8).withUnsafeBytes(ParsedCommand.packed)
-    }
-
-    private static func option(_ argument: UnsafeRawBufferPointer) -> String {
-        String(decoding: argument.prefix(16), as: UTF8.self).uppercasedKeyword
     }
 }
 

@@ -45,9 +45,8 @@ enum CommandSubcommands {
             let specs = named.isEmpty ? RESPCommandSpec.table : named.compactMap { $0 }
             client.reply(&output) { append(client, documentation: specs, &$0) }
         default:
-            client.reply(&output) {
-                $0.appendError("ERR unknown subcommand '\(subcommand)'. Try COMMAND HELP.")
-            }
+            client.reply(
+                error: "ERR unknown subcommand '\(subcommand)'. Try COMMAND HELP.", &output)
         }
     }
 
@@ -116,7 +115,7 @@ enum CommandSubcommands {
             guard arguments.count == 5,
                 String(argument: arguments[2]).uppercasedKeyword == "FILTERBY"
             else {
-                return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) }
+                return client.reply(error: RESPArgumentError.syntax.text, &output)
             }
             let value = String(argument: arguments[4]).lowercasedKeyword
             switch String(argument: arguments[3]).uppercasedKeyword {
@@ -127,7 +126,7 @@ enum CommandSubcommands {
                     RedisGlob.matches(Array(value.utf8)[...], Array($0.name.utf8)[...])
                 }
             default:
-                return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) }
+                return client.reply(error: RESPArgumentError.syntax.text, &output)
             }
         }
         client.reply(&output) {
@@ -144,14 +143,12 @@ enum CommandSubcommands {
         guard let name = argv.first, let spec = RESPCommandSpec.named(name),
             spec.accepts(arguments: argv.count)
         else {
-            return client.reply(&output) { $0.appendError("ERR Invalid command specified") }
+            return client.reply(error: "ERR Invalid command specified", &output)
         }
         let positions = spec.keys.all(in: argv.count) { Array(argv[argv.startIndex + $0]) }
         let keys = positions.map { argv[argv.startIndex + $0] }
         guard !keys.isEmpty else {
-            return client.reply(&output) {
-                $0.appendError("ERR The command has no key arguments")
-            }
+            return client.reply(error: "ERR The command has no key arguments", &output)
         }
         client.reply(&output) {
             $0.appendArrayHeader(keys.count)

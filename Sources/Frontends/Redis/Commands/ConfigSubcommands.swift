@@ -100,32 +100,26 @@ enum ConfigSubcommands {
                 continue
             }
             guard name != keyspaceEventsSetting else {
-                return client.reply(&output) {
-                    $0.appendError(
-                        "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
-                            + " unsupported event class, use only 'AKEg$lshzxetd'")
-                }
+                return client.reply(
+                    error: "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
+                        + " unsupported event class, use only 'AKEg$lshzxetd'", &output)
             }
             guard mutableSettings.contains(name) else {
                 let isKnown = settings(client, node).contains { $0.name == name }
-                return client.reply(&output) {
-                    $0.appendError(
-                        isKnown
-                            ? "ERR CONFIG SET failed (possibly related to argument"
-                                + " '\(name)') - this parameter cannot be changed at run"
-                                + " time"
-                            : "ERR Unknown option or number of arguments for CONFIG SET - '\(name)'"
-                    )
-                }
+                return client.reply(
+                    error: isKnown
+                        ? "ERR CONFIG SET failed (possibly related to argument"
+                            + " '\(name)') - this parameter cannot be changed at run"
+                            + " time"
+                        : "ERR Unknown option or number of arguments for CONFIG SET - '\(name)'",
+                    &output)
             }
             guard let value = Int64(String(argument: arguments[index + 1])), value >= -1,
                 value >= 0 || name == "slowlog-log-slower-than"
             else {
-                return client.reply(&output) {
-                    $0.appendError(
-                        "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
-                            + " argument couldn't be parsed into an integer, or is negative")
-                }
+                return client.reply(
+                    error: "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
+                        + " argument couldn't be parsed into an integer, or is negative", &output)
             }
             switch name {
             case "slowlog-log-slower-than": updated.slowlogThreshold = value

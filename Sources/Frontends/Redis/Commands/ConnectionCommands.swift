@@ -66,18 +66,16 @@ enum ConnectionCommands {
         output: inout IOBuffer
     ) {
         guard arguments.count <= 3 else {
-            return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) }
+            return client.reply(error: RESPArgumentError.syntax.text, &output)
         }
         let credentials = Credentials(
             user: arguments.count == 3 ? String(argument: arguments[1]) : nil,
             secret: Array(arguments[arguments.count - 1]))
         guard credentials.user != nil || credentials.tokenID != nil || !node.allowsAnonymousClients
         else {
-            return client.reply(&output) {
-                $0.appendError(
-                    "ERR AUTH <password> called without any password configured for the default"
-                        + " user. Are you sure your configuration is correct?")
-            }
+            return client.reply(
+                error: "ERR AUTH <password> called without any password configured for the default"
+                    + " user. Are you sure your configuration is correct?", &output)
         }
         client.logIn(credentials, node: &node, output: &output)
     }
@@ -129,7 +127,7 @@ enum ConnectionCommands {
             }
             client.reply(&output) { options.apply(to: client, node, reply: &$0) }
         } catch {
-            client.reply(&output) { $0.appendError(error.text) }
+            client.reply(error: error.text, &output)
         }
     }
 
@@ -137,12 +135,10 @@ enum ConnectionCommands {
         _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         guard let number = Int(String(decoding: arguments[1], as: UTF8.self)) else {
-            return client.reply(&output) {
-                $0.appendError("ERR value is not an integer or out of range")
-            }
+            return client.reply(error: "ERR value is not an integer or out of range", &output)
         }
         guard (0..<DatabaseKeyPrefix.count).contains(number) else {
-            return client.reply(&output) { $0.appendError("ERR DB index is out of range") }
+            return client.reply(error: "ERR DB index is out of range", &output)
         }
         client.state.database = number
         client.reply(&output) { $0.appendOK() }
@@ -170,11 +166,9 @@ enum ConnectionCommands {
         guard arguments.count <= 3, let level = Consistency(String(argument: arguments.last!)),
             ["READ", "WRITE", "BOTH"].contains(target)
         else {
-            return client.reply(&output) {
-                $0.appendError(
-                    "ERR syntax error, expected CONSISTENCY [READ|WRITE]"
-                        + " ONE|LOCAL_QUORUM|QUORUM|ALL")
-            }
+            return client.reply(
+                error: "ERR syntax error, expected CONSISTENCY [READ|WRITE]"
+                    + " ONE|LOCAL_QUORUM|QUORUM|ALL", &output)
         }
         if target != "WRITE" { client.state.readLevel = level }
         if target != "READ" { client.state.writeLevel = level }

@@ -29,7 +29,11 @@ enum DataCommands {
         case .setWithTTL(let milliseconds):
             let unit: ExpiryFormat = milliseconds ? .milliseconds : .seconds
             return { StringCommands.set($0, expiring: unit, $1, node: &$2, output: &$3) }
-        case .delete: return { GenericCommands.delete($0, $1, node: &$2, output: $3) }
+        case .delete:
+            return {
+                let deletes = PendingCommand(.delete, .existingCount, requestCount: $1.count - 1)
+                writeKeys($0, deletes, $1, node: &$2, output: $3)
+            }
         case .script, .select, nil: return defaultHandler(of: command)
         }
     }
@@ -59,9 +63,7 @@ enum DataCommands {
             if mayRepeat, hasInflatedReply(arguments, isRandom: isRandom, node: &node) {
                 let transaction = Transaction(.command(arguments.map { Array($0) }))
                 return client.submit(
-                    PendingCommand(
-                        .transaction(transaction), .commandReply, requestCount: 1, isBarrier: true),
-                    arguments, node: &node, output: output)
+                    PendingCommand(transaction), arguments, node: &node, output: output)
             }
             let command =
                 arguments.count == 2
@@ -75,7 +77,7 @@ enum DataCommands {
             client.submit(
                 PendingCommand(
                     needsPaxos ? .atomic(command, key: 1) : .get,
-                    .readCommand(command, of: Key(Array(arguments[1]))), requestCount: 1),
+                    .readCommand(command, of: Key(Array(arguments[1])))),
                 arguments, node: &node, output: output)
         }
     }
@@ -111,38 +113,33 @@ enum DataCommands {
         guard !client.state.needsOwnVersions else {
             let transaction = Transaction(.command(arguments.map { Array($0) }))
             return client.submit(
-                PendingCommand(
-                    .transaction(transaction), command.writeFormat, requestCount: 1, isBarrier: true
-                ),
-                arguments, node: &node, output: output)
+                PendingCommand(transaction, command.writeFormat), arguments, node: &node,
+                output: output)
         }
         client.submit(
-            PendingCommand(.atomic(command, key: 1), command.writeFormat, requestCount: 1),
+            PendingCommand(.atomic(command, key: 1), command.writeFormat),
             arguments, node: &node, output: output)
     }
 
-    /// Maximum size in bytes of a write that `writeAtomically` accepts. It leaves room for the
+    /// Maximum size in bytes of a write that runs as a transaction. It leaves room for the
     /// record headers under the limit of a transaction.
     private static let maxAtomicWriteSize = 112 << 20
 
-    /// Runs MSET, DEL or UNLINK as a transaction. Returns false if the caller must write the keys
-    /// separately: there is only one, the connection writes at ONE, or the command is too large.
-    static func writeAtomically(
-        _ client: RedisCommandContext, keyCount: Int, _ arguments: RESPArguments, node: inout Node,
-        output: borrowing IOBuffer
-    ) -> Bool {
+    /// Runs MSET, DEL or UNLINK as a transaction. Submits `separate`, with one request for each
+    /// key, if there is only one, the connection writes at ONE, or the command is too large.
+    static func writeKeys(
+        _ client: RedisCommandContext, _ separate: PendingCommand, _ arguments: RESPArguments,
+        node: inout Node, output: borrowing IOBuffer
+    ) {
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
-        guard keyCount > 1, keyCount <= Transaction.maxKeys, level != .one,
+        guard separate.requestCount > 1, separate.requestCount <= Transaction.maxKeys,
+            level != .one,
             arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize,
             !node.context.configuration.plantedBugs.contains(.separateWrites)
-        else { return false }
+        else { return client.submit(separate, arguments, node: &node, output: output) }
         var transaction = Transaction(.command(arguments.map { Array($0) }))
         transaction.writeLevel = level == .all ? .all : .quorum
-        client.submit(
-            PendingCommand(
-                .transaction(transaction), .commandReply, requestCount: 1, isBarrier: true),
-            arguments, node: &node, output: output)
-        return true
+        client.submit(PendingCommand(transaction), arguments, node: &node, output: output)
     }
 
     /// Runs a multi-key or blocking command as a transaction.
@@ -155,13 +152,10 @@ enum DataCommands {
         do throws(RESPArgumentError) {
             transaction.blockTimeout = try blockingTimeout(command.blocking, argv)
         } catch {
-            return client.reply(&output) { $0.appendError(error.text) }
+            return client.reply(error: error.text, &output)
         }
         client.submit(
-            PendingCommand(
-                .transaction(transaction), command.usesNullArray ? .nullableArray : .commandReply,
-                requestCount: 1,
-                isBarrier: true),
+            PendingCommand(transaction, command.usesNullArray ? .nullableArray : .commandReply),
             arguments, node: &node, output: output)
     }
 

@@ -42,14 +42,13 @@ enum GrepCommands {
                 grep.query, includesTimes: grep.includesTimes, started: node.now.instant)
             guard isInExec else {
                 let command = PendingCommand(
-                    .grep(grep.query, timeout: grep.timeout), .grep(buffer), requestCount: 1,
-                    isBarrier: true)
+                    .grep(grep.query, timeout: grep.timeout), .grep(buffer), isBarrier: true)
                 return client.submit(command, arguments, node: &node, output: output)
             }
             let request = client.reserveReply(.grep(buffer))
             node.handle(.request(.grep(grep.query), request, deadline: grep.timeout), at: node.now)
         } catch {
-            client.reply(&output) { $0.appendError("ERR \(error.message)") }
+            client.reply(error: "ERR \(error.message)", &output)
         }
     }
 

@@ -8,6 +8,9 @@ import GrepvineTransport
 /// Commands that count, list or delete the keys of the whole cluster.
 enum KeyspaceCommands {
     static let specs: [RESPCommandSpec] = [
+        RESPCommandSpec(.touch) {
+            DataCommands.read($0, .existingCount, $1, node: &$2, output: $3)
+        },
         RESPCommandSpec(.dbsize) {
             countKeys($0, $1, node: &$2, output: $3)
         },
@@ -48,7 +51,7 @@ enum KeyspaceCommands {
         var filter = client.keyFilter(for: arguments)
         filter.pattern = Array(arguments[1])
         if let text = filter.pattern.flatMap(RedisGlob.lengthError) {
-            return client.reply(&output) { $0.appendError(text) }
+            return client.reply(error: text, &output)
         }
         start(
             client, KeyScan(format: .allKeys, filter: filter, scansAll: true), arguments,
@@ -92,7 +95,7 @@ enum KeyspaceCommands {
                     limit: options.count),
                 arguments, node: &node, output: output)
         } catch {
-            client.reply(&output) { $0.appendError(error.text) }
+            client.reply(error: error.text, &output)
         }
     }
 
@@ -102,7 +105,7 @@ enum KeyspaceCommands {
         output: borrowing IOBuffer
     ) {
         client.submit(
-            PendingCommand(.scan(keyScan), keyScan.format, requestCount: 1, isBarrier: true),
+            PendingCommand(.scan(keyScan), keyScan.format, isBarrier: true),
             arguments, node: &node,
             output: output)
     }
@@ -117,10 +120,10 @@ enum KeyspaceCommands {
             arguments.dropFirst().allSatisfy({
                 ["SYNC", "ASYNC"].contains(String(argument: $0).uppercased())
             })
-        else { return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) } }
+        else { return client.reply(error: RESPArgumentError.syntax.text, &output) }
         let requestKind: PendingCommand.RequestKind = onlyDatabase ? .flushDatabase : .flush
         client.submit(
-            PendingCommand(requestKind, .commandReply, requestCount: 1, isBarrier: true), arguments,
+            PendingCommand(requestKind, .commandReply, isBarrier: true), arguments,
             node: &node,
             output: output)
     }

@@ -59,13 +59,13 @@ enum PubSubCommands {
         node: inout Node, output: inout IOBuffer
     ) {
         if let error = lengthError(in: arguments.dropFirst(), isShard: kind == .shard) {
-            return client.reply(&output) { $0.appendError(error) }
+            return client.reply(error: error, &output)
         }
         for name in arguments.dropFirst() {
             guard arguments.count <= 2 * Subscriptions.maxPerClient,
                 node.pubSub.subscriptions.hasRoom(for: Array(name), of: client.id)
             else {
-                return client.reply(&output) { $0.appendError("ERR too many subscriptions") }
+                return client.reply(error: "ERR too many subscriptions", &output)
             }
             node.subscribe(client.id, to: kind, Array(name))
             client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
@@ -98,11 +98,11 @@ enum PubSubCommands {
         output: inout IOBuffer
     ) {
         if let error = lengthError(in: [arguments[1]], isShard: toShard) {
-            return client.reply(&output) { $0.appendError(error) }
+            return client.reply(error: error, &output)
         }
         let command = PendingCommand(
             .publish(channelPrefix: toShard ? Subscriptions.shardPrefix : []), .commandReply,
-            requestCount: 1, waitsForEarlierCommands: true)
+            waitsForEarlierCommands: true)
         client.submit(command, arguments, node: &node, output: output)
     }
 
@@ -139,7 +139,7 @@ enum PubSubCommands {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let isShard = subcommand.hasPrefix("SHARD")
         if let error = lengthError(in: arguments.dropFirst(2), isShard: isShard) {
-            return client.reply(&output) { $0.appendError(error) }
+            return client.reply(error: error, &output)
         }
         let names = arguments.dropFirst(2).map { Array($0) }
         let query: SubscribersQuery
@@ -150,19 +150,12 @@ enum PubSubCommands {
         case ("SHARDCHANNELS", 0...1):
             query = .matching(Subscriptions.shardPrefix + (names.first ?? [UInt8(ascii: "*")]))
         case ("SHARDNUMSUB", _): query = .channels(names.map { Subscriptions.shardPrefix + $0 })
-        default:
-            return client.reply(&output) {
-                $0.appendError(
-                    "ERR unknown subcommand or wrong number of arguments for"
-                        + " '\(subcommand)'. Try PUBSUB"
-                        + " HELP.")
-            }
+        default: return client.rejectSubcommand("PUBSUB", subcommand, &output)
         }
         guard query.fitsInMessage else {
-            return client.reply(&output) {
-                $0.appendError(
-                    "ERR channel names exceed the limit of \(Subscriptions.maxNameBytes) bytes")
-            }
+            return client.reply(
+                error: "ERR channel names exceed the limit of \(Subscriptions.maxNameBytes) bytes",
+                &output)
         }
         var format = ReplyFormat.commandReply
         if case .matching = query, !client.caller.permissions.isUnrestricted {

@@ -52,8 +52,7 @@ struct RESPCommandSpec: Sendable {
     /// All commands, in the order in which COMMAND lists them.
     static let table: [RESPCommandSpec] = {
         let groups = [
-            DataCommands.specs, StringCommands.specs, GenericCommands.specs,
-            ScriptingCommands.specs,
+            DataCommands.specs, StringCommands.specs, ScriptingCommands.specs,
             PubSubCommands.specs, TransactionCommands.specs, KeyspaceCommands.specs,
             GrepCommands.specs, ClusterCommands.extensionSpecs, ConnectionCommands.specs,
             ClusterCommands.modeSpecs, ConnectionCommands.extensionSpecs, ServerCommands.specs,

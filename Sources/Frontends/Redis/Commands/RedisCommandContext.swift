@@ -55,6 +55,10 @@ struct RedisCommandContext {
         connection.reply(&output, write)
     }
 
+    func reply(error text: String, _ output: inout IOBuffer) {
+        connection.reply(error: text, &output)
+    }
+
     /// Sends the requests of a command to the node, subject to back-pressure.
     func submit(
         _ command: PendingCommand, _ arguments: RESPArguments, node: inout Node,
@@ -121,10 +125,8 @@ struct RedisCommandContext {
 
     /// Replies with the error for an unknown subcommand or a wrong number of arguments.
     func rejectSubcommand(_ command: String, _ subcommand: String, _ output: inout IOBuffer) {
-        reply(&output) {
-            $0.appendError(
-                "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
-                    + " Try \(command) HELP.")
-        }
+        reply(
+            error: "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
+                + " Try \(command) HELP.", &output)
     }
 }

@@ -38,7 +38,7 @@ enum ScriptingCommands {
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         guard node.context.scriptEngine != nil else {
-            return client.reply(&output) { $0.appendError(ScriptError.noEngine) }
+            return client.reply(error: ScriptError.noEngine, &output)
         }
         guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0,
             keys <= arguments.count - 3,
@@ -47,7 +47,7 @@ enum ScriptingCommands {
                 : node.scripts.source(arguments[1])
         else {
             let message = error(forCall: arguments.map { Array($0) })
-            return client.reply(&output) { $0.appendError(message) }
+            return client.reply(error: message, &output)
         }
         let isReadOnly = !command.isWrite || forbidsWrites(text)
         let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
@@ -67,7 +67,7 @@ enum ScriptingCommands {
         // The keys that a script accesses are known only once it runs, so no other command of this
         // client may overlap with it.
         client.submit(
-            PendingCommand(requestKind, .commandReply, requestCount: 1, isBarrier: true), arguments,
+            PendingCommand(requestKind, .commandReply, isBarrier: true), arguments,
             node: &node,
             output: output)
     }
@@ -115,10 +115,10 @@ enum ScriptingCommands {
         case ("LOAD", 3):
             let text = Array(arguments[2])
             guard let engine = node.context.scriptEngine else {
-                return client.reply(&output) { $0.appendError(ScriptError.noEngine) }
+                return client.reply(error: ScriptError.noEngine, &output)
             }
             if let message = engine.compileError(in: text) {
-                return client.reply(&output) { $0.appendError(message) }
+                return client.reply(error: message, &output)
             }
             let name = node.scripts.add(text)
             client.reply(&output) { $0.appendBulk(name) }
@@ -132,14 +132,11 @@ enum ScriptingCommands {
             node.scripts.removeAll()
             client.reply(&output) { $0.appendOK() }
         case ("KILL", 2):
-            client.reply(&output) {
-                $0.appendError("NOTBUSY No scripts in execution right now.")
-            }
+            client.reply(error: "NOTBUSY No scripts in execution right now.", &output)
         default:
-            client.reply(&output) {
-                $0.appendError(
-                    "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'")
-            }
+            client.reply(
+                error: "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'",
+                &output)
         }
     }
 }

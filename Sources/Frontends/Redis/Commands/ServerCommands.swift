@@ -153,9 +153,8 @@ enum ServerCommands {
         case ("GET", 2...3):
             let count = arguments.count == 3 ? Int(String(argument: arguments[2])) : 10
             guard let count, count >= -1 else {
-                return client.reply(&output) {
-                    $0.appendError("ERR count should be greater than or equal to -1")
-                }
+                return client.reply(
+                    error: "ERR count should be greater than or equal to -1", &output)
             }
             let found = count < 0 ? entries[...] : entries.prefix(count)
             client.reply(&output) { output in

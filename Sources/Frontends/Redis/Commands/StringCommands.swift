@@ -23,10 +23,10 @@ enum StringCommands {
         do throws(RESPArgumentError) {
             let options = try SetOptions(arguments, now: node.now.wall)
             client.submit(
-                PendingCommand(.set(options), .ok, requestCount: 1), arguments, node: &node,
+                PendingCommand(.set(options), .ok), arguments, node: &node,
                 output: output)
         } catch {
-            client.reply(&output) { $0.appendError(error.text) }
+            client.reply(error: error.text, &output)
         }
     }
 
@@ -37,17 +37,15 @@ enum StringCommands {
     ) {
         let now = node.now.wall
         guard let time = format.time(arguments[2], now: now) else {
-            return client.reply(&output) { $0.appendError(RESPArgumentError.notInteger.text) }
+            return client.reply(error: RESPArgumentError.notInteger.text, &output)
         }
         guard time > now else {
             let name = String(argument: arguments[0]).lowercasedKeyword
-            return client.reply(&output) {
-                $0.appendError(RESPArgumentError.invalidExpiry(of: name).text)
-            }
+            return client.reply(error: RESPArgumentError.invalidExpiry(of: name).text, &output)
         }
         let options = SetOptions(valueIndex: 3, expiration: .at(time))
         client.submit(
-            PendingCommand(.set(options), .ok, requestCount: 1), arguments, node: &node,
+            PendingCommand(.set(options), .ok), arguments, node: &node,
             output: output)
     }
 
@@ -57,22 +55,13 @@ enum StringCommands {
         output: inout IOBuffer
     ) {
         guard arguments.count % 2 == 1 else {
-            return client.reply(&output) {
-                $0.appendError("ERR wrong number of arguments for 'mset' command")
-            }
+            return client.reply(error: "ERR wrong number of arguments for 'mset' command", &output)
         }
         if let message = validationError(ofPairs: arguments, node) {
-            return client.reply(&output) { $0.appendError(message) }
+            return client.reply(error: message, &output)
         }
-        let count = arguments.count / 2
-        if DataCommands.writeAtomically(
-            client, keyCount: count, arguments, node: &node, output: output)
-        {
-            return
-        }
-        client.submit(
-            PendingCommand(.setPair, .ok, requestCount: count), arguments,
-            node: &node, output: output)
+        let sets = PendingCommand(.setPair, .ok, requestCount: arguments.count / 2)
+        DataCommands.writeKeys(client, sets, arguments, node: &node, output: output)
     }
 
     /// Returns the error for the first invalid key or value, so that MSET can fail before it writes

@@ -28,7 +28,7 @@ enum TrackingSubcommands {
             }
             client.reply(&output) { $0.appendOK() }
         } catch {
-            client.reply(&output) { $0.appendError(error.text) }
+            client.reply(error: error.text, &output)
         }
     }
 
@@ -48,7 +48,7 @@ enum TrackingSubcommands {
                 "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
             default: RESPArgumentError.syntax.text
             }
-        if let error { return client.reply(&output) { $0.appendError(error) } }
+        if let error { return client.reply(error: error, &output) }
         client.state.tracking?.isOverridden = true
         client.reply(&output) { $0.appendOK() }
     }

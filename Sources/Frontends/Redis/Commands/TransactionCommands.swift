@@ -79,7 +79,7 @@ enum TransactionCommands {
         _ client: RedisCommandContext, _ text: String, _ output: inout IOBuffer
     ) {
         client.state.multiState?.isAborted = true
-        client.reply(&output) { $0.appendError(text) }
+        client.reply(error: text, &output)
     }
 
     private static func multi(_ client: RedisCommandContext, output: inout IOBuffer) {
@@ -92,22 +92,10 @@ enum TransactionCommands {
 
     private static func discard(_ client: RedisCommandContext, output: inout IOBuffer) {
         guard client.state.multiState != nil else {
-            return client.reply(&output) { $0.appendError("ERR DISCARD without MULTI") }
+            return client.reply(error: "ERR DISCARD without MULTI", &output)
         }
         (client.state.multiState, client.state.watched) = (nil, nil)
         client.reply(&output) { $0.appendOK() }
-    }
-
-    private static func exec(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
-        output: inout IOBuffer
-    ) {
-        guard let multiState = client.state.multiState else {
-            return client.reply(&output) { $0.appendError("ERR EXEC without MULTI") }
-        }
-        let watched = client.state.watched
-        (client.state.multiState, client.state.watched) = (nil, nil)
-        execute(client, multiState, watched, arguments, node: &node, output: &output)
     }
 
     private static func watch(
@@ -122,11 +110,9 @@ enum TransactionCommands {
         guard watch.keys.count + arguments.count - 1 <= Transaction.maxKeys,
             watch.bytes <= WatchState.maxBytes
         else {
-            return client.reply(&output) {
-                $0.appendError(
-                    "ERR a connection can watch at most \(Transaction.maxKeys) keys of"
-                        + " \(WatchState.maxBytes) bytes in total")
-            }
+            return client.reply(
+                error: "ERR a connection can watch at most \(Transaction.maxKeys) keys of"
+                    + " \(WatchState.maxBytes) bytes in total", &output)
         }
         watch.keys += arguments.dropFirst().map { Key(Array($0)) }
         client.state.watched = watch
@@ -138,17 +124,21 @@ enum TransactionCommands {
 
     /// Runs the queued commands. Commands on a single key run as one atomic command, which is
     /// cheaper than a transaction, unless it is a watched key without a record (rule C9).
-    private static func execute(
-        _ client: RedisCommandContext, _ multiState: MultiState, _ watched: WatchState?,
-        _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    private static func exec(
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
+        guard let multiState = client.state.multiState else {
+            return client.reply(error: "ERR EXEC without MULTI", &output)
+        }
+        let watched = client.state.watched
+        (client.state.multiState, client.state.watched) = (nil, nil)
         guard !multiState.isAborted else {
-            return client.reply(&output) {
-                $0.appendError("EXECABORT Transaction discarded because of previous errors.")
-            }
+            return client.reply(
+                error: "EXECABORT Transaction discarded because of previous errors.", &output)
         }
         if let error = client.refusal(ofQueued: multiState.commands, node: &node) {
-            return client.reply(&output) { $0.appendError(error) }
+            return client.reply(error: error, &output)
         }
         // Abort unless WATCH obtained a version for every key.
         guard watched.map({ $0.versions.count == $0.keys.count }) ?? true else {
@@ -176,9 +166,7 @@ enum TransactionCommands {
         let versions = zip(watched?.keys ?? [], watched?.versions ?? [])
         transaction.watched = Dictionary(versions) { first, _ in first }
         client.submit(
-            PendingCommand(
-                .transaction(transaction), .exec(plan), requestCount: 1, isBarrier: true),
-            arguments, node: &node, output: output)
+            PendingCommand(transaction, .exec(plan)), arguments, node: &node, output: output)
     }
 
     /// Returns the key and the atomic commands if all queued commands operate on the same single
