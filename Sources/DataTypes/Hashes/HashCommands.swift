@@ -171,51 +171,33 @@ extension AtomicCommand {
             if !fields.isEmpty { store(fields, .hash, in: &value) }
             return replies
         },
-        .reads(
-            "httl", -5, "hash", "Returns the time to live of hash fields in seconds.",
-            traits: .fast, elements: .fields(step: 1)
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            let fields = try fields(value, context)
-            return try replyPerField(arguments, from: 1, in: fields) { position in
-                fields[position].expiry.map {
-                    ($0 - context.now).wholeMilliseconds.roundedToSeconds
-                } ?? -1
-            }
+        readExpiry("httl", "Returns the time to live of hash fields in seconds.") {
+            expiry, now in (expiry - now).wholeMilliseconds.roundedToSeconds
         },
-        .reads(
-            "hexpiretime", -5, "hash",
-            "Returns the expiry of hash fields as a Unix time in seconds.", traits: .fast,
-            elements: .fields(step: 1)
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            let fields = try fields(value, context)
-            return try replyPerField(arguments, from: 1, in: fields) { position in
-                fields[position].expiry.map { $0.milliseconds / 1000 } ?? -1
-            }
+        readExpiry("hexpiretime", "Returns the expiry of hash fields as a Unix time in seconds.") {
+            expiry, _ in expiry.milliseconds / 1000
         },
-        .reads(
-            "hpexpiretime", -5, "hash",
-            "Returns the expiry of hash fields as a Unix time in milliseconds.", traits: .fast,
-            elements: .fields(step: 1)
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            let fields = try fields(value, context)
-            return try replyPerField(arguments, from: 1, in: fields) { position in
-                fields[position].expiry?.milliseconds ?? -1
-            }
-        },
-        .reads(
-            "hpttl", -5, "hash", "Returns the time to live of hash fields in milliseconds.",
-            traits: .fast, elements: .fields(step: 1)
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            let fields = try fields(value, context)
-            return try replyPerField(arguments, from: 1, in: fields) { position in
-                fields[position].expiry.map { ($0 - context.now).wholeMilliseconds } ?? -1
-            }
+        readExpiry(
+            "hpexpiretime", "Returns the expiry of hash fields as a Unix time in milliseconds."
+        ) { expiry, _ in expiry.milliseconds },
+        readExpiry("hpttl", "Returns the time to live of hash fields in milliseconds.") {
+            expiry, now in (expiry - now).wholeMilliseconds
         },
     ]
+
+    /// Defines HTTL or a variant, which returns −1 for a field without an expiry.
+    private static func readExpiry(
+        _ name: String, _ summary: String,
+        _ result: @escaping @Sendable (_ expiry: WallTime, _ now: WallTime) -> Int64
+    ) -> CommandDefinition {
+        .reads(name, -5, "hash", summary, traits: .fast, elements: .fields(step: 1)) {
+            (value, arguments, context) throws(CommandFailure) in
+            let fields = try fields(value, context)
+            return try replyPerField(arguments, from: 1, in: fields) { position in
+                fields[position].expiry.map { result($0, context.now) } ?? -1
+            }
+        }
+    }
 
     static let hashExpireCommands: [CommandDefinition] = [
         ("hexpire", "EX", "a time to live in seconds"),

@@ -27,34 +27,10 @@ enum ExpiryArgument {
 extension AtomicCommand {
     /// The commands that read or change the expiry of a key.
     static let expiryCommands: [CommandDefinition] = [
-        .writes(
-            "expire", -3, "generic", "Sets a key's time to live in seconds.",
-            traits: [.fast, .removes], access: .write
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try expire(&value, arguments, "EX", context)
-        },
-        .writes(
-            "pexpire", -3, "generic", "Sets a key's time to live in milliseconds.",
-            traits: [.fast, .removes], access: .write
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try expire(&value, arguments, "PX", context)
-        },
-        .writes(
-            "expireat", -3, "generic", "Sets a key's expiry as a Unix time in seconds.",
-            traits: [.fast, .removes], access: .write
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try expire(&value, arguments, "EXAT", context)
-        },
-        .writes(
-            "pexpireat", -3, "generic", "Sets a key's expiry as a Unix time in milliseconds.",
-            traits: [.fast, .removes], access: .write
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try expire(&value, arguments, "PXAT", context)
-        },
+        expire("expire", "EX", "Sets a key's time to live in seconds."),
+        expire("pexpire", "PX", "Sets a key's time to live in milliseconds."),
+        expire("expireat", "EXAT", "Sets a key's expiry as a Unix time in seconds."),
+        expire("pexpireat", "PXAT", "Sets a key's expiry as a Unix time in milliseconds."),
         .writes(
             "persist", 2, "generic", "Removes the expiry of a key.", traits: [.fast, .removes],
             access: .write
@@ -105,6 +81,15 @@ extension AtomicCommand {
         guard let value else { return .integer(-2) }
         guard let expiry = value.expiry else { return .integer(-1) }
         return .integer(unit(max(0, (expiry - now).wholeMilliseconds)))
+    }
+
+    private static func expire(_ name: String, _ unit: String, _ summary: String)
+        -> CommandDefinition
+    {
+        .writes(name, -3, "generic", summary, traits: [.fast, .removes], access: .write) {
+            (value, arguments, context) throws(CommandFailure) in
+            try expire(&value, arguments, unit, context)
+        }
     }
 
     /// Implements `EXPIRE key TIME [NX | XX | GT | LT]` and its variants.

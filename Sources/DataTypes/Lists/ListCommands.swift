@@ -3,47 +3,16 @@ import GrepvineDistCore
 extension AtomicCommand {
     /// The single-key list commands.
     static let listCommands: [CommandDefinition] = [
-        .writes(
-            "lpush", -3, "list", "Prepends elements to a list.", traits: .fast, access: .write,
-            elements: .push(atHead: true)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try push(&value, arguments, atHead: true)
-        },
-        .writes(
-            "rpush", -3, "list", "Appends elements to a list.", traits: [.fast, .keyspaceEvent],
-            access: .write, elements: .push(atHead: false)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try push(&value, arguments, atHead: false)
-        },
-        .writes(
-            "lpushx", -3, "list", "Prepends elements to a list only if the list exists.",
-            traits: .fast, access: .write, elements: .push(atHead: true)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            value == nil ? .count(0) : try push(&value, arguments, atHead: true)
-        },
-        .writes(
-            "rpushx", -3, "list", "Appends elements to a list only if the list exists.",
-            traits: .fast, access: .write, elements: .push(atHead: false)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            value == nil ? .count(0) : try push(&value, arguments, atHead: false)
-        },
-        .writes(
-            "lpop", -2, "list", "Removes and returns the first elements of a list.",
-            traits: [.fast, .removes], elements: .pop(atHead: true)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in try pop(&value, arguments, atHead: true)
-        },
-        .writes(
-            "rpop", -2, "list", "Removes and returns the last elements of a list.",
-            traits: [.fast, .removes], elements: .pop(atHead: false)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try pop(&value, arguments, atHead: false)
-        },
+        push("lpush", "Prepends elements to a list.", atHead: true),
+        push("rpush", "Appends elements to a list.", atHead: false, traits: .keyspaceEvent),
+        push(
+            "lpushx", "Prepends elements to a list only if the list exists.", atHead: true,
+            creates: false),
+        push(
+            "rpushx", "Appends elements to a list only if the list exists.", atHead: false,
+            creates: false),
+        pop("lpop", "Removes and returns the first elements of a list.", atHead: true),
+        pop("rpop", "Removes and returns the last elements of a list.", atHead: false),
         .reads(
             "llen", 2, "list", "Returns the length of a list.", traits: .fast, access: [],
             elements: .count
@@ -156,35 +125,50 @@ extension AtomicCommand {
     }
 
     private static func push(
-        _ value: inout StoredValue?, _ arguments: CommandArguments, atHead: Bool
-    ) throws(CommandFailure) -> CommandReply {
-        var elements = try elements(value, .list)
-        let new = arguments.rest(1).map { CollectionElement($0) }
-        if atHead { elements.insert(contentsOf: new.reversed(), at: 0) } else { elements += new }
-        store(elements, .list, in: &value)
-        return .count(elements.count)
+        _ name: String, _ summary: String, atHead: Bool, creates: Bool = true,
+        traits: CommandTraits = []
+    ) -> CommandDefinition {
+        .writes(
+            name, -3, "list", summary, traits: traits.union(.fast), access: .write,
+            elements: .push(atHead: atHead)
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            guard creates || value != nil else { return .count(0) }
+            var elements = try elements(value, .list)
+            let new = arguments.rest(1).map { CollectionElement($0) }
+            if atHead {
+                elements.insert(contentsOf: new.reversed(), at: 0)
+            } else {
+                elements += new
+            }
+            store(elements, .list, in: &value)
+            return .count(elements.count)
+        }
     }
 
-    private static func pop(
-        _ value: inout StoredValue?, _ arguments: CommandArguments, atHead: Bool
-    ) throws(CommandFailure) -> CommandReply {
-        let count = arguments.count > 1 ? try arguments.count(1) : 1
-        guard count >= 0 else {
-            throw .notPositive
+    private static func pop(_ name: String, _ summary: String, atHead: Bool) -> CommandDefinition {
+        .writes(
+            name, -2, "list", summary, traits: [.fast, .removes], elements: .pop(atHead: atHead)
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            let count = arguments.count > 1 ? try arguments.count(1) : 1
+            guard count >= 0 else {
+                throw .notPositive
+            }
+            var elements = try elements(value, .list)
+            guard value != nil else { return .null }
+            let taken =
+                atHead
+                ? Array(elements.prefix(count)) : Array(elements.suffix(count).reversed())
+            if atHead {
+                elements.removeFirst(taken.count)
+            } else {
+                elements.removeLast(taken.count)
+            }
+            store(elements, .list, in: &value)
+            let replies = taken.map { CommandReply.bytes($0.name) }
+            return arguments.count > 1 ? .array(replies) : replies.first ?? .null
         }
-        var elements = try elements(value, .list)
-        guard value != nil else { return .null }
-        let taken =
-            atHead
-            ? Array(elements.prefix(count)) : Array(elements.suffix(count).reversed())
-        if atHead {
-            elements.removeFirst(taken.count)
-        } else {
-            elements.removeLast(taken.count)
-        }
-        store(elements, .list, in: &value)
-        let replies = taken.map { CommandReply.bytes($0.name) }
-        return arguments.count > 1 ? .array(replies) : replies.first ?? .null
     }
 
     /// Implements `LPOS key ELEMENT [RANK N] [COUNT N] [MAXLEN N]`.

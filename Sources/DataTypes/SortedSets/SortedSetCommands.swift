@@ -93,20 +93,8 @@ extension AtomicCommand {
             let range = try lexFilter(arguments[1], arguments[2])
             return try remove(from: &value) { _, member in range(member) }
         },
-        .writes(
-            "zpopmin", -2, "sortedset", "Removes and returns the members with the lowest scores.",
-            traits: [.fast, .removes], elements: .pop(atHead: true)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try pop(&value, arguments, highest: false)
-        },
-        .writes(
-            "zpopmax", -2, "sortedset", "Removes and returns the members with the highest scores.",
-            traits: [.fast, .removes], elements: .pop(atHead: false)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try pop(&value, arguments, highest: true)
-        },
+        pop("zpopmin", "Removes and returns the members with the lowest scores.", highest: false),
+        pop("zpopmax", "Removes and returns the members with the highest scores.", highest: true),
     ]
 
     private static let sortedSetReads: [CommandDefinition] = [
@@ -148,64 +136,31 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             .count(try members(value).count(where: try lexFilter(arguments[1], arguments[2])))
         },
-        .reads(
-            "zrank", -3, "sortedset",
-            "Returns the rank of a member, counting from the lowest score.", traits: .fast,
-            elements: .rank(isReversed: false)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try rank(value, arguments, reversed: false)
-        },
-        .reads(
-            "zrevrank", -3, "sortedset",
-            "Returns the rank of a member, counting from the highest score.", traits: .fast,
-            elements: .rank(isReversed: true)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try rank(value, arguments, reversed: true)
-        },
-        .reads(
-            "zrange", -4, "sortedset",
-            "Returns a range of sorted set members by rank, score or lexicographical order.",
-            elements: .range
-        ) {
-            (value, arguments, _) throws(CommandFailure) in try range(value, arguments)
-        },
-        .reads(
-            "zrevrange", -4, "sortedset",
-            "Returns the members in a range of ranks, highest score first.",
-            elements: .ranks(isReversed: true)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in try range(value, arguments, "REV")
-        },
-        .reads(
-            "zrangebyscore", -4, "sortedset",
-            "Returns the members in a range of scores, lowest score first.",
-            elements: .scoreRange(isReversed: false)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in try range(value, arguments, "BYSCORE")
-        },
-        .reads(
-            "zrevrangebyscore", -4, "sortedset",
-            "Returns the members in a range of scores, highest score first.",
-            elements: .scoreRange(isReversed: true)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try range(value, arguments, "BYSCORE", "REV")
-        },
-        .reads(
-            "zrangebylex", -4, "sortedset", "Returns the members in a lexicographical range.",
-            elements: .lexRange
-        ) {
-            (value, arguments, _) throws(CommandFailure) in try range(value, arguments, "BYLEX")
-        },
-        .reads(
-            "zrevrangebylex", -4, "sortedset",
-            "Returns the members in a lexicographical range, in reverse order.", elements: .lexRange
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try range(value, arguments, "BYLEX", "REV")
-        },
+        rank(
+            "zrank", "Returns the rank of a member, counting from the lowest score.",
+            reversed: false),
+        rank(
+            "zrevrank", "Returns the rank of a member, counting from the highest score.",
+            reversed: true),
+        range(
+            "zrange",
+            "Returns a range of sorted set members by rank, score or lexicographical order.", .range
+        ),
+        range(
+            "zrevrange", "Returns the members in a range of ranks, highest score first.",
+            .ranks(isReversed: true), implying: "REV"),
+        range(
+            "zrangebyscore", "Returns the members in a range of scores, lowest score first.",
+            .scoreRange(isReversed: false), implying: "BYSCORE"),
+        range(
+            "zrevrangebyscore", "Returns the members in a range of scores, highest score first.",
+            .scoreRange(isReversed: true), implying: "BYSCORE", "REV"),
+        range(
+            "zrangebylex", "Returns the members in a lexicographical range.", .lexRange,
+            implying: "BYLEX"),
+        range(
+            "zrevrangebylex", "Returns the members in a lexicographical range, in reverse order.",
+            .lexRange, implying: "BYLEX", "REV"),
         .reads(
             "zrandmember", -2, "sortedset", "Returns random members of a sorted set.",
             elements: .random
@@ -367,38 +322,53 @@ extension AtomicCommand {
         return .count(set.count - retained.count)
     }
 
-    private static func pop(
-        _ value: inout StoredValue?, _ arguments: CommandArguments, highest: Bool
-    ) throws(CommandFailure) -> CommandReply {
-        let count = arguments.count > 1 ? try arguments.count(1) : 1
-        guard count >= 0 else {
-            throw .notPositive
+    private static func pop(_ name: String, _ summary: String, highest: Bool) -> CommandDefinition {
+        .writes(
+            name, -2, "sortedset", summary, traits: [.fast, .removes],
+            elements: .pop(atHead: !highest)
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            let count = arguments.count > 1 ? try arguments.count(1) : 1
+            guard count >= 0 else {
+                throw .notPositive
+            }
+            var set = try members(value)
+            let taken = highest ? Array(set.suffix(count).reversed()) : Array(set.prefix(count))
+            if highest { set.removeLast(taken.count) } else { set.removeFirst(taken.count) }
+            if !taken.isEmpty { store(set, in: &value) }
+            let replies = taken.flatMap { [CommandReply.bytes($0.member), .double($0.score)] }
+            return arguments.count > 1 ? .pairs(replies) : .array(replies)
         }
-        var set = try members(value)
-        let taken = highest ? Array(set.suffix(count).reversed()) : Array(set.prefix(count))
-        if highest { set.removeLast(taken.count) } else { set.removeFirst(taken.count) }
-        if !taken.isEmpty { store(set, in: &value) }
-        let replies = taken.flatMap { [CommandReply.bytes($0.member), .double($0.score)] }
-        return arguments.count > 1 ? .pairs(replies) : .array(replies)
     }
 
-    private static func rank(
-        _ value: StoredValue?, _ arguments: CommandArguments, reversed: Bool
-    ) throws(CommandFailure) -> CommandReply {
-        let set = try members(value)
-        let name = try arguments[1]
-        let withScore = arguments.count > 2
-        if withScore, try arguments.option(2) != "WITHSCORE" { throw .syntax }
-        guard let position = set.firstIndex(where: { $0.member == name }) else { return .null }
-        let rank = CommandReply.count(reversed ? set.count - 1 - position : position)
-        return withScore ? .array([rank, .double(set[position].score)]) : rank
+    private static func rank(_ name: String, _ summary: String, reversed: Bool) -> CommandDefinition
+    {
+        .reads(name, -3, "sortedset", summary, traits: .fast, elements: .rank(isReversed: reversed))
+        {
+            (value, arguments, _) throws(CommandFailure) in
+            let set = try members(value)
+            let name = try arguments[1]
+            let withScore = arguments.count > 2
+            if withScore, try arguments.option(2) != "WITHSCORE" { throw .syntax }
+            guard let position = set.firstIndex(where: { $0.member == name }) else { return .null }
+            let rank = CommandReply.count(reversed ? set.count - 1 - position : position)
+            return withScore ? .array([rank, .double(set[position].score)]) : rank
+        }
+    }
+
+    private static func range(
+        _ name: String, _ summary: String, _ elements: ElementAccess, implying options: String...
+    ) -> CommandDefinition {
+        .reads(name, -4, "sortedset", summary, elements: elements) {
+            (value, arguments, _) throws(CommandFailure) in try range(value, arguments, options)
+        }
     }
 
     /// Implements `ZRANGE key START STOP [BYSCORE | BYLEX] [REV] [LIMIT OFFSET COUNT]
     /// [WITHSCORES]`. Older commands such as ZREVRANGE pass the options that their name implies in
     /// `implied`.
     private static func range(
-        _ value: StoredValue?, _ arguments: CommandArguments, _ implied: String...
+        _ value: StoredValue?, _ arguments: CommandArguments, _ implied: [String]
     ) throws(CommandFailure) -> CommandReply {
         var options = Set(implied)
         var limit: (offset: Int, count: Int)?

@@ -45,11 +45,7 @@ struct VisibleKeys: Sendable {
             (snapshot, hasNewKeys) = (keys, false)
         }
         while let first = order.first, !contains(snapshot[first.index]) { order.removeFirst() }
-        var (low, high) = (order.startIndex, order.endIndex)
-        while low < high {
-            let middle = (low + high) / 2
-            if order[middle].hash < start { low = middle + 1 } else { high = middle }
-        }
+        let low = order.indices.partitionPoint { order[$0].hash < start }
         var (found, previous): ([Key], NameHashSortKey) = ([], start)
         for (hash, index) in order[low...] where contains(snapshot[index]) {
             // Keys with the same hash must be on the same page.
