@@ -160,6 +160,7 @@ package final class CommandDefinition: Sendable {
 
     private static let collections: [String: ContentType] = [
         "hash": .hash, "list": .list, "set": .set, "sortedset": .sortedSet, "stream": .stream,
+        "geo": .sortedSet,
     ]
 
     package func accepts(arguments count: Int) -> Bool {

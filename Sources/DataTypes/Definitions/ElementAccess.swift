@@ -17,7 +17,7 @@ package enum ElementAccess: Hashable, Sendable {
     case one
     /// The elements that the arguments name. The reply is the sum of the replies for each alone.
     case each
-    /// The elements that the arguments name, with a number in the reply for each.
+    /// The elements that the arguments name, with at most a few numbers in the reply for each.
     case several
     /// The fields that the arguments name, with a value in the reply for each.
     case values
@@ -27,6 +27,8 @@ package enum ElementAccess: Hashable, Sendable {
     case fields(step: Int)
     /// The members of `ZAddArguments`.
     case scores(isIncrement: Bool)
+    /// The members of `LONGITUDE LATITUDE MEMBER…` at the end of the arguments.
+    case locations
     /// One member and the number of members before it.
     case rank(isReversed: Bool)
     /// The elements between two ranks or indexes.

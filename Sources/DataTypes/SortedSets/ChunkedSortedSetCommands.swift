@@ -15,6 +15,9 @@ extension AtomicCommand {
             let members =
                 (try? ZAddArguments(arguments, isIncrement: isIncrement))?.pairs.map(\.member) ?? []
             return apply(toMembers: members, of: &table, &loadedChunks, context)
+        case .locations:
+            let members = stride(from: arguments.count - 1, to: 2, by: -3).map { arguments[$0] }
+            return apply(toMembers: members, of: &table, &loadedChunks, context)
         case .rank(let isReversed) where arguments.count > 1:
             return rank(in: &table, isReversed: isReversed, &loadedChunks, context)
         case .pop(let atHead):

@@ -6,7 +6,8 @@ extension AtomicCommand {
     static let geoCommands: [CommandDefinition] = [
         .writes(
             "geoadd", -5, "geo",
-            "Adds members with their longitude and latitude to a geospatial index.", access: .write
+            "Adds members with their longitude and latitude to a geospatial index.", access: .write,
+            elements: .locations
         ) {
             (value, arguments, context) throws(CommandFailure) in
             var command = [Array("zadd".utf8)]
@@ -25,7 +26,8 @@ extension AtomicCommand {
             return reply
         },
         .reads(
-            "geodist", -4, "geo", "Returns the distance between two members of a geospatial index."
+            "geodist", -4, "geo", "Returns the distance between two members of a geospatial index.",
+            elements: .several
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let unit = arguments.count > 3 ? try unit(arguments[3]) : 1
@@ -38,14 +40,17 @@ extension AtomicCommand {
             let distance = GeoPoint(score: from.score).distance(to: GeoPoint(score: to.score))
             return .distance(distance / unit)
         },
-        .reads("geohash", -2, "geo", "Returns the positions of members as geohash strings.") {
+        .reads(
+            "geohash", -2, "geo", "Returns the positions of members as geohash strings.",
+            elements: .several
+        ) {
             (value, arguments, _) throws(CommandFailure) in
             try replyPerMember(value, arguments) { .bytes($0.geohash) }
         },
         .reads(
             "geopos", -2, "geo",
             "Returns the longitude and latitude of members of a geospatial index.",
-            traits: .nullArrayElements
+            traits: .nullArrayElements, elements: .several
         ) {
             (value, arguments, _) throws(CommandFailure) in
             try replyPerMember(value, arguments) { .point($0) }
