@@ -19,9 +19,7 @@ extension Command {
         let console = invocation.console
         var reader = try EntryReader(invocation.values, maxBatchSize: 4096)
         let began = SystemClock.now().wall
-        var writer = try withCommandError { () throws(DataDirectoryError) in
-            try BackupWriter(directory)
-        }
+        var writer = try BackupWriter(directory)
         var progress = TransferProgress(
             "keys", isTerminal: console.errors.isTerminal,
             start: CurrentProcess.monotonicNanoseconds)
@@ -34,9 +32,7 @@ extension Command {
                     switch result {
                     case .failure(let failure): unreadable.append((key, failure))
                     case .success(let entry):
-                        try withCommandError { () throws(DataDirectoryError) in
-                            try writer.add(Record(key, entry))
-                        }
+                        try writer.add(Record(key, entry))
                         progress.add(bytes: entry.value.count)
                     }
                 }
@@ -49,9 +45,7 @@ extension Command {
         }
         let pages = reader.pages
         let missing = Set(pages.gaps.missing + unreadable.map { Partition(of: $0.key) }).count
-        let manifest = try withCommandError { () throws(DataDirectoryError) in
-            try writer.finish(began: began, missing: missing)
-        }
+        let manifest = try writer.finish(began: began, missing: missing)
         isFinished = true
         for message in pages.outcome(found: true).messages {
             console.printMessage("grepvine: \(message)")
@@ -71,15 +65,9 @@ extension Command {
         ]
     ) { invocation in
         let directory = invocation.path
-        let (manifest, reports) = try withCommandError { () throws(DataDirectoryError) in
-            let manifest = try BackupManifest(of: directory)
-            var reports: [RecordFileReport] = []
-            for file in try RecordFileReport.files(at: directory) {
-                if let report = try RecordFileReport(file, isBackup: true) {
-                    reports.append(report)
-                }
-            }
-            return (manifest, reports)
+        let manifest = try BackupManifest(of: directory)
+        let reports = try RecordFileReport.files(at: directory).compactMap {
+            try RecordFileReport($0, isBackup: true)
         }
         let keys = reports.reduce(0) { $0 + $1.values - $1.internalValues }
         for report in reports {
@@ -108,9 +96,7 @@ extension Command {
         summary: "List the backups in a directory, oldest first."
     ) { invocation in
         let path = invocation.path
-        let (found, corrupt) = try withCommandError { () throws(DataDirectoryError) in
-            try BackupManifest.all(at: path)
-        }
+        let (found, corrupt) = try BackupManifest.all(at: path)
         for error in corrupt { invocation.console.printMessage("grepvine: \(error)") }
         guard !found.isEmpty || !corrupt.isEmpty else {
             invocation.console.printMessage("grepvine: no finished backup in \(path)")
@@ -150,13 +136,4 @@ extension Record {
 extension Invocation {
     /// The first argument, as a file path.
     var path: String { String(decoding: arguments[0].bytes, as: UTF8.self) }
-}
-
-/// Runs `body` and rethrows a data directory error as a `CommandError`.
-func withCommandError<Value>(_ body: () throws(DataDirectoryError) -> Value) throws(CommandError)
-    -> Value
-{
-    do throws(DataDirectoryError) { return try body() } catch {
-        throw CommandError(error.description)
-    }
 }

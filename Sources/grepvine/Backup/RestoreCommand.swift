@@ -23,9 +23,8 @@ extension Command {
         let directory = invocation.path
         var listing = GrepQuery.listingKeys()
         try listing.selectKeys(invocation.values)
-        let (manifest, files) = try withCommandError { () throws(DataDirectoryError) in
-            (try BackupManifest(of: directory), try RecordFileReport.files(at: directory))
-        }
+        let manifest = try BackupManifest(of: directory)
+        let files = try RecordFileReport.files(at: directory)
         return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
             if !invocation.values[.overwrite] {
                 try await client.requireNoKeys(in: listing)
@@ -104,10 +103,7 @@ private struct RestoreRun {
     }
 
     private mutating func restore(_ path: String, _ client: Client) async throws {
-        let file = try withCommandError { () throws(DataDirectoryError) in
-            try RecordFile(path, isCold: true, isBackup: true)
-        }
-        guard let file else { return }
+        guard let file = try RecordFile(path, isCold: true, isBackup: true) else { return }
         var records = file.records.records
         let writer = RestoreWriter(client: client, level: level)
         var abortError: CommandError?

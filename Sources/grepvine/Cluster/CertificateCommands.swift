@@ -14,7 +14,7 @@ extension Command {
                 + " ca-key.pem off the nodes, because it can sign any certificate.",
         ]
     ) { invocation in
-        try invocation.writeCertificates { directory, lifetime throws(CertificateError) in
+        try invocation.writeCertificates { directory, lifetime in
             try directory.create(hosts: invocation.values[.hosts], lifetime: lifetime)
         }
     }
@@ -31,7 +31,7 @@ extension Command {
         guard let name = invocation.arguments[1].text else {
             throw CommandError("the user name must be UTF-8")
         }
-        return try invocation.writeCertificates { directory, lifetime throws(CertificateError) in
+        return try invocation.writeCertificates { directory, lifetime in
             try directory.addClient(name, lifetime: lifetime)
         }
     }
@@ -46,7 +46,7 @@ extension Command {
         ]
     ) { invocation in
         let hosts = invocation.values[.hosts]
-        return try invocation.writeCertificates { directory, lifetime throws(CertificateError) in
+        return try invocation.writeCertificates { directory, lifetime in
             try directory.renew(hosts: hosts, lifetime: lifetime)
         }
     }
@@ -55,23 +55,19 @@ extension Command {
 extension Invocation {
     /// Calls `write` with the directory and lifetime given, and prints the files that it names.
     fileprivate func writeCertificates(
-        _ write: (CertificateDirectory, Duration) throws(CertificateError) -> [String]
-    ) throws(CommandError) -> ExitCode {
+        _ write: (CertificateDirectory, Duration) throws -> [String]
+    ) throws -> ExitCode {
         guard let path = arguments[0].text else {
             throw CommandError("the directory name must be UTF-8")
         }
         let (directory, lifetime) = (CertificateDirectory(path), values[.expires])
-        do {
-            for name in try write(directory, lifetime) {
-                console.output.write("\(path)/\(name)\n")
-            }
-            if try directory.authority().expires(within: lifetime) {
-                console.printMessage(
-                    "grepvine: warning: the CA expires before these certificates, which are"
-                        + " refused from then on")
-            }
-        } catch {
-            throw CommandError(error.description)
+        for name in try write(directory, lifetime) {
+            console.output.write("\(path)/\(name)\n")
+        }
+        if try directory.authority().expires(within: lifetime) {
+            console.printMessage(
+                "grepvine: warning: the CA expires before these certificates, which are"
+                    + " refused from then on")
         }
         return .success
     }

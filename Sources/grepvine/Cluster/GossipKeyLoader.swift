@@ -55,12 +55,7 @@ enum GossipKeyLoader {
     /// Returns the key ID for an argument that is either an ID, as `keyring list` shows it, or a
     /// key.
     static func keyID(_ argument: RawArgument, _ console: Console) throws(CommandError) -> KeyID {
-        if let name = KeyID(hex: argument.description) { return name }
-        let isKey =
-            argument == "-" || argument.hasPrefix("@") || argument.text.map(SecretKey.init) != nil
-        guard isKey else {
-            throw CommandError("`\(argument)` is neither a key ID (see `keyring list`) nor a key")
-        }
+        if let id = KeyID(hex: argument.description) { return id }
         return try key(argument, console).id
     }
 }

@@ -14,8 +14,8 @@ extension Command {
     ) { invocation in
         var reports: [RecordFileReport] = []
         var isValid = true
-        func reportingErrors(_ body: () throws(DataDirectoryError) -> Void) {
-            do throws(DataDirectoryError) {
+        func reportingErrors(_ body: () throws -> Void) {
+            do {
                 try body()
             } catch {
                 invocation.console.printMessage("grepvine: \(error)")
@@ -23,24 +23,20 @@ extension Command {
             }
         }
         func verify(_ path: String) throws {
-            let files = try withCommandError { () throws(DataDirectoryError) in
-                try RecordFileReport.files(at: path)
-            }
+            let files = try RecordFileReport.files(at: path)
             let first = reports.count
             for file in files {
-                reportingErrors { () throws(DataDirectoryError) in
+                reportingErrors {
                     if let report = try RecordFileReport(file) { reports.append(report) }
                 }
             }
-            reportingErrors { () throws(DataDirectoryError) in
+            reportingErrors {
                 try RecordFileReport.verify(Array(reports[first...]), at: path)
             }
         }
         for argument in invocation.arguments {
             let path = String(decoding: argument.bytes, as: UTF8.self)
-            let directories = try withCommandError { () throws(DataDirectoryError) in
-                try PerCoreDataDirectory.nodeDirectories(in: path)
-            }
+            let directories = try PerCoreDataDirectory.nodeDirectories(in: path)
             let before = reports.count
             for directory in directories { try verify(directory) }
             guard reports.count > before || !isValid else {
