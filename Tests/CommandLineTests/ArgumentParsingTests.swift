@@ -11,6 +11,13 @@ import Testing
 struct ArgumentParsingTests {
     private static let latin1: [UInt8] = Array("caf".utf8) + [0xe9]
 
+    @Test("the value of another flag is not taken for --config")
+    func configAsValue() async {
+        let run = await ToolRun(["config", "show", "--zone", "--config=missing"])
+        #expect(run.code == .success, "\(run.errors)")
+        #expect(run.output.contains("--config=missing"))
+    }
+
     @Test("repeatable flags accumulate, and other repeated flags cause an error or a warning")
     func repeated() async throws {
         let argv = [

@@ -39,26 +39,6 @@ struct ArgumentParser {
         }
     }
 
-    /// Returns the value of the last `--config` flag. It skips full parsing, because the file must
-    /// be read before the other flags are applied.
-    static func configPath(in words: some Sequence<RawArgument>) -> RawArgument? {
-        var path: RawArgument?
-        var isNext = false
-        for word in words {
-            if isNext {
-                path = word
-                isNext = false
-            } else if word == "--" {
-                break
-            } else if word == "--config" {
-                isNext = true
-            } else if word.hasPrefix("--config=") {
-                path = word.dropFirst("--config=".count)
-            }
-        }
-        return path
-    }
-
     private mutating func parseLong(_ word: RawArgument) throws(CommandError) {
         let (flag, inlineValue) = word.flagAndValue
         if let setting = command.settings.first(where: { $0.flag == flag }) {

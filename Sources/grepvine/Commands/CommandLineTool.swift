@@ -46,12 +46,16 @@ enum CommandLineTool {
             return try help([first], showsAllFlags: arguments[1] == "--help-all", on: console)
         }
         let (command, rest) = try find(arguments)
-        if let help = help(in: rest, of: command) {
+        // A first pass finds the configuration file, which the flags override, and a help flag,
+        // which must work despite invalid settings. The second pass reports errors.
+        var flags = ArgumentParser(command, rest, over: ResolvedSettings(command.settings))
+        try? flags.parse()
+        if let help = flags.help {
             console.output.write(HelpPage.page(for: command, showsAllFlags: help == .full))
             return .success
         }
         var parser = ArgumentParser(
-            command, rest, over: try loadSettings(command, arguments: rest, on: console))
+            command, rest, over: try loadSettings(command, flags: flags.values, on: console))
         try parser.parse()
         try checkArity(command, parser.arguments)
         var values = parser.values
@@ -75,16 +79,6 @@ enum CommandLineTool {
         return try await command.run(
             Invocation(
                 command: command, values: values, arguments: parser.arguments, console: console))
-    }
-
-    /// Detects a help flag before settings are loaded, so that help works despite an invalid
-    /// environment or configuration file.
-    private static func help(
-        in arguments: ArraySlice<RawArgument>, of command: Command
-    ) -> ArgumentParser.HelpLevel? {
-        var parser = ArgumentParser(command, arguments, over: ResolvedSettings(command.settings))
-        try? parser.parse()
-        return parser.help
     }
 
     /// Moves flags that precede the command name behind it, since other tools accept them in that
@@ -133,16 +127,14 @@ enum CommandLineTool {
 
     /// Loads the settings from the configuration file and the environment; flags are applied later.
     private static func loadSettings(
-        _ command: Command, arguments: ArraySlice<RawArgument>, on console: Console
+        _ command: Command, flags: ResolvedSettings, on console: Console
     ) throws(CommandError) -> ResolvedSettings {
         var values = ResolvedSettings(command.settings)
         guard values.accepts(.config) else { return values }
         let path =
-            ArgumentParser.configPath(in: arguments)
-            ?? console.variables["GREPVINE_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
+            flags[.config] ?? console.variables["GREPVINE_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
         if let path {
-            let file = ConfigurationFile.self
-            try file.init(path: "\(path)", bytes: console.readFile(path)).apply(to: &values)
+            try ConfigurationFile(path: "\(path)", bytes: console.readFile(path)).apply(to: &values)
         }
         try EnvironmentSource.apply(console.variables, to: &values)
         return values
