@@ -170,7 +170,7 @@ final class CertificateTests {
             for server in servers { server.stop() }
             for thread in threads { thread.join() }
         }
-        try #require(await DevCluster.waitUntilReady(servers, before: DevCluster.ShutdownFlag()))
+        try #require(await DevCluster.waitUntilReady(servers, before: Interruption()))
         let example = try #require(
             DevCluster.banner(servers).split(separator: "\n").first { $0.contains("grepvine set") })
         let argv = example.split(separator: " ").dropFirst().map(String.init)

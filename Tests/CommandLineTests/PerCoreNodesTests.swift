@@ -13,6 +13,13 @@ struct PerCoreNodesTests {
         return (0..<count).map { PerCoreNodes.configuration(of: $0, in: process, count: count) }
     }
 
+    @Test("dev refuses ranges of ports that overlap")
+    func devPorts() throws {
+        let values = try ToolRun.values("dev", ["--port", "7378"]).values
+        let error = #expect(throws: CommandError.self) { _ = try DevCluster.servers(values) }
+        #expect(error?.message.hasSuffix("--port 7378, which overlaps --resp-port 7379") == true)
+    }
+
     @Test("each node gets its own ports, name and directory, and a share of the limits")
     func shares() throws {
         let nodes = try Self.nodes(

@@ -25,7 +25,7 @@ extension Command {
             invocation.values, certificates: certificates, spanSink: exporter)
         try exporter?.start()
         defer { exporter?.stop() }
-        let shutdown = DevCluster.ShutdownFlag()
+        let shutdown = Interruption()
         ShutdownSignals.install {
             shutdown.set()
             for server in servers { server.stop() }
@@ -34,10 +34,9 @@ extension Command {
         if await DevCluster.waitUntilReady(servers, before: shutdown) {
             invocation.console.output.write(DevCluster.banner(servers))
             _ = invocation.console.output.flush()
-        } else if !shutdown.isSet {
+        } else if !shutdown.test() {
             invocation.console.printMessage(
                 "grepvine: warning: the cluster is not healthy yet; see `grepvine status`")
-            _ = invocation.console.errors.flush()
         }
         for thread in threads { thread.join() }
         try PerCoreNodes.throwFirstFailure(of: servers)
@@ -47,28 +46,17 @@ extension Command {
 
 /// Configures the in-process cluster of `grepvine dev` and waits for it to form.
 enum DevCluster {
-    /// A thread-safe flag that is set when a shutdown signal arrives.
-    ///
-    /// `@unchecked Sendable`: the flag is only accessed under `lock`.
-    final class ShutdownFlag: @unchecked Sendable {
-        private let lock = Lock()
-        private var value = false
-
-        var isSet: Bool { lock.withLock { value } }
-
-        func set() { lock.withLock { value = true } }
-    }
 
     /// Waits until all nodes are healthy. Returns false after 30 seconds or if shutdown is
     /// requested.
-    static func waitUntilReady(_ servers: [Server], before shutdown: ShutdownFlag) async -> Bool {
+    static func waitUntilReady(_ servers: [Server], before shutdown: Interruption) async -> Bool {
         let seeds = servers.map(\.address)
         let clock = ContinuousClock()
         let deadline = clock.now + .seconds(30)
         var configuration = ClientConfiguration(seeds: seeds)
         configuration.tls = certificatePath(of: servers[0]).map(TLSConfiguration.client)
         let isFormed = try? await withClient(configuration) { client in
-            while clock.now < deadline, !shutdown.isSet {
+            while clock.now < deadline, !shutdown.test() {
                 var ready = 0
                 for seed in seeds {
                     let health = try? await client.health(of: seed, timeout: .seconds(1))
@@ -116,51 +104,20 @@ enum DevCluster {
             first.tls = .node(directory: certificates.path)
             first.gossipKeys = [.random()]
         }
-        let highest = max(first.port, first.respPort ?? 0, first.httpPort ?? 0)
-        guard Int(highest) + count - 1 <= Int(UInt16.max) else {
-            throw CommandError(
-                "\(count) nodes need \(count) consecutive ports from \(highest), which"
-                    + " exceeds port 65535")
-        }
-        let ports = [first.port, first.respPort, first.httpPort].compactMap(\.self)
-            .filter { $0 > 0 }.map(Int.init).sorted()
-        for (port, next) in zip(ports, ports.dropFirst()) where next - port < count {
-            throw CommandError(
-                "\(count) nodes need \(count) consecutive ports from \(port), which"
-                    + " overlaps port \(next); set --port, --resp-port and --http-port further"
-                    + " apart")
-        }
+        try first.checkPorts(count: count, flag: "--nodes")
         let seeds = (0..<count).map {
             Address(host: first.listenHost, port: first.port + UInt16($0))
         }
+        first.node.seeds = count == 1 ? [] : seeds
+        first.node.expectedNodes = count == 1 ? nil : count
         return try (0..<count).map { index in
-            let configuration = configuration(first, index, seeds: seeds)
+            let configuration = first.sibling(index, named: "n\(index + 1)", origin: "dev")
             return try Server(
                 configuration,
                 log: LogWriter(
                     values, name: configuration.node.name,
                     minLevel: values.origin(of: .logLevel) == .defaultValue ? .warning : nil))
         }
-    }
-
-    /// Derives the name, ports and seeds of the node at `index`, and the values that `config show`
-    /// reports.
-    private static func configuration(
-        _ first: ServerConfiguration, _ index: Int, seeds: [Address]
-    ) -> ServerConfiguration {
-        var configuration = first
-        configuration.port += UInt16(index)
-        configuration.respPort = first.respPort.map { $0 + UInt16(index) }
-        configuration.httpPort = first.httpPort.map { $0 + UInt16(index) }
-        configuration.node.name = "n\(index + 1)"
-        configuration.node.seeds = seeds.count == 1 ? [] : seeds
-        configuration.node.expectedNodes = seeds.count == 1 ? nil : seeds.count
-        configuration.node.overrideReportedSettings(
-            [
-                "port": "\(configuration.port)", "resp.port": "\(configuration.respPort ?? 0)",
-                "http.port": "\(configuration.httpPort ?? 0)", "name": configuration.node.name,
-            ], from: "dev")
-        return configuration
     }
 
     /// Returns the startup message: each node's bound ports and some commands to try.

@@ -21,24 +21,7 @@ enum PerCoreNodes {
                 "--cores \(count) requires --resp-mode cluster, which redirects Redis"
                     + " clients to the core that owns each key, or --resp-port 0")
         }
-        let ports = [
-            ("--port", base.port), ("--resp-port", base.respPort),
-            ("--http-port", base.httpPort),
-        ].compactMap { flag, port in port.map { (flag: flag, first: Int($0)) } }
-        for port in ports {
-            guard port.first + count - 1 <= Int(UInt16.max) else {
-                throw CommandError(
-                    "--cores \(count) needs \(count) consecutive ports from \(port.flag)"
-                        + " \(port.first), which exceeds port 65535")
-            }
-            let conflict = ports.first {
-                $0.flag != port.flag && (port.first..<port.first + count).contains($0.first)
-            }
-            guard let conflict else { continue }
-            throw CommandError(
-                "--cores \(count) needs \(count) consecutive ports from \(port.flag)"
-                    + " \(port.first), which overlaps \(conflict.flag) \(conflict.first)")
-        }
+        try base.checkPorts(count: count, flag: "--cores")
         let limits: [(flag: String, bytes: Int?, minimum: Int)] = [
             ("--max-memory", base.node.limits.maxMemory, minMemoryPerCore),
             ("--client-memory", base.node.limits.maxClientMemory, minClientMemoryPerCore),
@@ -58,16 +41,13 @@ enum PerCoreNodes {
     static func configuration(
         of core: Int, in base: ServerConfiguration, count: Int
     ) -> ServerConfiguration {
-        var perCore = base
-        perCore.port += UInt16(core)
-        perCore.respPort = base.respPort.map { $0 + UInt16(core) }
-        perCore.httpPort = base.httpPort.map { $0 + UInt16(core) }
+        let name =
+            base.isNamedByHost
+            ? HostName.withPort("\(base.port + UInt16(core))", of: HostName.current)
+            : HostName.withPort("\(core + 1)", of: base.node.name)
+        var perCore = base.sibling(core, named: name, origin: "cores")
         perCore.node.clientPort = base.node.clientPort.map { $0 &+ UInt16(core) }
         perCore.node.clientRESPPort = base.node.clientRESPPort.map { $0 &+ UInt16(core) }
-        perCore.node.name =
-            base.isNamedByHost
-            ? HostName.withPort("\(perCore.port)", of: HostName.current)
-            : HostName.withPort("\(core + 1)", of: base.node.name)
         perCore.node.replaces = base.node.replaces.map { "\($0)-\(core + 1)" }
         perCore.dataDirectory = base.dataDirectory.map {
             PerCoreDataDirectory.path(of: core, in: $0)
@@ -83,12 +63,6 @@ enum PerCoreNodes {
         perCore.node.limits.maxClientMemory = max(
             base.node.limits.clientMemory / count, minClientMemoryPerCore)
         perCore.maxConnections = (base.maxConnections + count - 1) / count
-        perCore.node.overrideReportedSettings(
-            [
-                "port": "\(perCore.port)", "resp.port": "\(perCore.respPort ?? 0)",
-                "http.port": "\(perCore.httpPort ?? 0)", "name": perCore.node.name,
-
-            ], from: "cores")
         return perCore
     }
 
@@ -115,15 +89,39 @@ enum PerCoreNodes {
     }
 }
 
-extension NodeConfiguration {
-    /// Updates the values and sources that `config show --server` reports for derived settings.
-    mutating func overrideReportedSettings(_ overrides: [String: String], from origin: String) {
-        for index in settings.indices {
-            guard let value = overrides[settings[index].name], value != settings[index].value else {
-                continue
+extension ServerConfiguration {
+    /// Throws unless each listener has room for `count` consecutive ports, which `flag` asks for.
+    func checkPorts(count: Int, flag: String) throws(CommandError) {
+        let ports = [("--port", port), ("--resp-port", respPort), ("--http-port", httpPort)]
+            .compactMap { name, port in port.map { (name: name, first: Int($0)) } }
+        for (name, first) in ports {
+            let need = "\(flag) \(count) needs \(count) consecutive ports from \(name) \(first)"
+            guard first + count - 1 <= Int(UInt16.max) else {
+                throw CommandError("\(need), which exceeds port 65535")
             }
-            settings[index].value = value
-            settings[index].origin = origin
+            for other in ports where other.name != name && (0..<count).contains(other.first - first)
+            {
+                throw CommandError("\(need), which overlaps \(other.name) \(other.first)")
+            }
         }
+    }
+
+    /// Returns the configuration of the process's node at `index`, with its own name and ports.
+    /// `config show --server` reports `origin` as their source.
+    func sibling(_ index: Int, named name: String, origin: String) -> ServerConfiguration {
+        var sibling = self
+        sibling.port += UInt16(index)
+        sibling.respPort = respPort.map { $0 + UInt16(index) }
+        sibling.httpPort = httpPort.map { $0 + UInt16(index) }
+        sibling.node.name = name
+        let derived = [
+            "port": "\(sibling.port)", "resp.port": "\(sibling.respPort ?? 0)",
+            "http.port": "\(sibling.httpPort ?? 0)", "name": name,
+        ]
+        sibling.node.settings = node.settings.map { setting in
+            guard let value = derived[setting.name], value != setting.value else { return setting }
+            return SettingReport(name: setting.name, value: value, origin: origin)
+        }
+        return sibling
     }
 }
