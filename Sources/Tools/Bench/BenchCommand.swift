@@ -11,7 +11,7 @@ extension Command {
         ]
     ) { invocation in
         if !invocation.values[.benchPatterns].isEmpty {
-            return try await GrepBench(invocation).run()
+            return try await GrepBench(invocation: invocation).run()
         }
         return try await ClusterBench(invocation).run()
     }

@@ -35,9 +35,4 @@ struct BenchRoundMeasurements: Sendable {
         firstError = firstError ?? other.firstError
     }
 
-    /// Returns the round with the median throughput. `rounds` must not be empty.
-    static func median(of rounds: [BenchRoundMeasurements]) -> BenchRoundMeasurements {
-        let sorted = rounds.sorted { $0.operationsPerSecond < $1.operationsPerSecond }
-        return sorted[sorted.count / 2]
-    }
 }

@@ -6,17 +6,11 @@ import GrepvineJSON
 /// directly to each key's owners. The modes alternate each round, so that background load affects
 /// both equally.
 struct ClusterBench {
-    /// How requests are routed: all through one node, or directly to the key's owners.
-    enum Mode: String, CaseIterable, Sendable {
-        case proxy
-        case direct
-    }
 
     private let console: Console
     private let values: ResolvedSettings
     private let access: ClientFactory
     private let workload: ClusterBenchWorkload
-    private let modes: [Mode]
 
     init(_ invocation: Invocation) throws(CommandError) {
         console = invocation.console
@@ -26,8 +20,6 @@ struct ClusterBench {
             keys: values[.benchKeys], size: values[.size],
             level: values[.consistency], clients: values[.clients],
             prefix: Array(values[.benchPrefix].utf8), rate: values[.benchRate])
-        let mode = values[.mode]
-        modes = Mode.allCases.filter { mode == "both" || mode == $0.rawValue }
     }
 
     func run() async throws -> ExitCode {
@@ -54,17 +46,18 @@ struct ClusterBench {
     private func loadAndMeasure() async throws -> ExitCode {
         if !values[.skipLoad] {
             try await access.use { try await workload.load($0) }
-            console.printMessage("loaded \(BenchReport.grouped(workload.keys)) keys")
+            console.printMessage("loaded \(workload.keys.grouped) keys")
         }
-        var results: [ClusterBenchResult] = []
+        var results: [BenchResult] = []
         for operation in values[.test] {
             results += try await measure(operation)
         }
         report(results)
-        return results.allSatisfy { $0.result.isErrorFree } ? .success : .negative
+        return results.allSatisfy { $0.isErrorFree } ? .success : .negative
     }
 
-    private func measure(_ operation: BenchOperation) async throws -> [ClusterBenchResult] {
+    private func measure(_ operation: BenchOperation) async throws -> [BenchResult] {
+        let modes: [BenchMode] = values[.mode] == .both ? [.proxy, .direct] : [values[.mode]]
         var rounds = [[BenchRoundMeasurements]](repeating: [], count: modes.count)
         for number in 0..<values[.rounds] {
             // A round leaves background work, such as indexing, so the order alternates too.
@@ -82,32 +75,31 @@ struct ClusterBench {
             console.printMessage("first error: \(error)")
         }
         return zip(modes, rounds).map { mode, rounds in
-            ClusterBenchResult(mode: mode, result: BenchResult(operation, rounds))
+            BenchResult(operation, mode, rounds)
         }
     }
 
-    private func report(_ results: [ClusterBenchResult]) {
+    private func report(_ results: [BenchResult]) {
         guard !values[.json] else {
             return console.output.write(ClusterBenchFormatter.json(results))
         }
         console.printMessage(
             "\(values[.clients]) concurrent requests,"
-                + " \(BenchReport.grouped(workload.keys)) keys, \(workload.size)-byte values,"
+                + " \(workload.keys.grouped) keys, \(workload.size)-byte values,"
                 + " consistency \(workload.level?.rawValue ?? "default"), median of"
                 + " \(values[.rounds]) × \(values[.seconds]) s")
         console.output.write(ClusterBenchFormatter.table(results))
     }
 }
 
+/// How requests are routed: all through one node, or directly to the key's owners.
+package enum BenchMode: String, CaseIterable, SettingValue, Sendable {
+    case proxy, direct, both
+}
+
 /// The command that a benchmark measures.
 enum BenchOperation: String, CaseIterable, SettingValue, Sendable {
     case get, set, incr
-}
-
-/// The result of a cluster benchmark for one operation and routing mode.
-struct ClusterBenchResult: Sendable {
-    var mode: ClusterBench.Mode
-    var result: BenchResult
 }
 
 /// The requests that a cluster benchmark sends.
@@ -235,46 +227,48 @@ enum ClusterBenchFormatter {
         "misses", "errors", "wrong",
     ]
 
-    static func table(_ results: [ClusterBenchResult]) -> String {
+    static func table(_ results: [BenchResult]) -> String {
         TextTable.text([columns] + results.map { row($0, among: results) }, leftAligned: 2)
     }
 
-    private static func row(_ line: ClusterBenchResult, among all: [ClusterBenchResult]) -> [String]
-    {
-        let round = line.result.round
+    private static func row(_ line: BenchResult, among all: [BenchResult]) -> [String] {
+        let round = line.round
         let latencies = round.latencies
         return [
-            line.result.operation.rawValue, line.mode.rawValue,
-            BenchReport.grouped(Int(round.operationsPerSecond.rounded())),
-            BenchReport.micros(latencies.quantile(0.5)),
-            BenchReport.micros(latencies.quantile(0.95)),
-            BenchReport.micros(latencies.quantile(0.99)), BenchReport.micros(latencies.maxValue),
+            line.operation.rawValue, line.mode.rawValue,
+            Int(round.operationsPerSecond.rounded()).grouped,
+            micros(latencies.quantile(0.5)),
+            micros(latencies.quantile(0.95)),
+            micros(latencies.quantile(0.99)), micros(latencies.maxValue),
             change(line, among: all) ?? "-", "\(round.misses)", "\(round.errors)",
             "\(round.wrongValues)",
         ]
     }
 
+    /// Formats nanoseconds as microseconds, with one decimal below 100.
+    private static func micros(_ nanoseconds: Int64) -> String {
+        let tenths = (nanoseconds + 50) / 100
+        return tenths < 1000 ? tenths.fixedPoint(decimals: 1) : Int(tenths / 10).grouped
+    }
+
     /// Returns the change in p95 latency of direct routing relative to proxy routing, in percent.
-    private static func change(_ line: ClusterBenchResult, among all: [ClusterBenchResult])
+    private static func change(_ line: BenchResult, among all: [BenchResult])
         -> String?
     {
         guard line.mode == .direct,
             let proxy = all.first(where: {
-                $0.mode == .proxy && $0.result.operation == line.result.operation
+                $0.mode == .proxy && $0.operation == line.operation
             })
         else { return nil }
-        let proxyLatency = Double(max(1, proxy.result.round.latencies.quantile(0.95)))
-        let directLatency = Double(line.result.round.latencies.quantile(0.95))
+        let proxyLatency = Double(max(1, proxy.round.latencies.quantile(0.95)))
+        let directLatency = Double(line.round.latencies.quantile(0.95))
         let percent = Int(((directLatency / proxyLatency - 1) * 100).rounded())
         return "\(percent > 0 ? "+" : "")\(percent) %"
     }
 
-    static func json(_ results: [ClusterBenchResult]) -> String {
+    static func json(_ results: [BenchResult]) -> String {
         JSONWriter.text(layout: .itemPerLine) { json in
-            json.objects(of: results) { json, row in
-                json.member("mode", row.mode.rawValue)
-                BenchReport.writeMembers(of: row.result, to: &json)
-            }
+            json.objects(of: results) { $1.writeMembers(to: &$0) }
         } + "\n"
     }
 }

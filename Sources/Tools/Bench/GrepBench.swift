@@ -1,26 +1,15 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineTransport
 
 /// Benchmarks grep through the Swift client, one query at a time. Each pattern is measured twice:
 /// counting all matching lines, and fetching the first 100 lines in key order.
 struct GrepBench {
-    private let access: ClientFactory
-    private let console: Console
-    private let patterns: [String]
-    private let maxDuration: Duration
-    private let level: Consistency?
+    let invocation: Invocation
 
     /// Bounds on the number of runs per query.
     private static let maxRuns = 200
     private static let minRuns = 5
-
-    init(_ invocation: Invocation) {
-        access = invocation.cluster
-        console = invocation.console
-        patterns = invocation.values[.benchPatterns]
-        level = invocation.values[.consistency]
-        maxDuration = .seconds(invocation.values[.seconds])
-    }
 
     /// The measurements from all runs of one query.
     private struct QueryMeasurements {
@@ -35,7 +24,8 @@ struct GrepBench {
     }
 
     func run() async throws -> ExitCode {
-        guard let level = GrepQuery.Consistency((level ?? .one).rawValue) else {
+        let (values, console) = (invocation.values, invocation.console)
+        guard let level = GrepQuery.Consistency((values[.consistency] ?? .one).rawValue) else {
             throw CommandError("--consistency must be ONE or QUORUM with --grep")
         }
         var rows = [
@@ -45,8 +35,8 @@ struct GrepBench {
             ]
         ]
         var isComplete = true
-        for pattern in patterns {
-            let (all, first) = try await access.use { client in
+        for pattern in values[.benchPatterns] {
+            let (all, first) = try await invocation.cluster.use { client in
                 var query = GrepQuery(pattern)
                 query.consistency = level
                 query.output = .lineCounts
@@ -57,8 +47,8 @@ struct GrepBench {
             }
             isComplete = isComplete && all.isComplete && first.isComplete
             rows.append([
-                pattern, BenchReport.grouped(all.lines), BenchReport.grouped(all.documents),
-                BenchReport.grouped(Int(clamping: all.summary.bytesSearched)),
+                pattern, all.lines.grouped, all.documents.grouped,
+                Int(clamping: all.summary.bytesSearched).grouped,
                 Self.micros(all.latency.quantile(0.5)), Self.micros(all.latency.quantile(0.99)),
                 Self.micros(all.search.quantile(0.5)),
                 Self.micros(first.latency.quantile(0.5)),
@@ -72,11 +62,8 @@ struct GrepBench {
 
     private func measure(_ query: GrepQuery, _ client: Client) async throws -> QueryMeasurements {
         var result = QueryMeasurements()
-        let end = CurrentProcess.monotonicNanoseconds + maxDuration.wholeNanoseconds
-        var runs = 0
-        while runs < Self.minRuns
-            || runs < Self.maxRuns && CurrentProcess.monotonicNanoseconds < end
-        {
+        let end = SystemClock.instant() + .seconds(invocation.values[.seconds])
+        for run in 0..<Self.maxRuns where run < Self.minRuns || SystemClock.instant() < end {
             (result.lines, result.documents) = (0, 0)
             let start = CurrentProcess.monotonicNanoseconds
             for try await event in client.grep(query) {
@@ -91,12 +78,11 @@ struct GrepBench {
             result.search.record(
                 Int64(clamping: result.summary.nodeStats.map(\.stats.nanoseconds).max() ?? 0))
             if !result.summary.coversAllPartitions { result.isComplete = false }
-            runs += 1
         }
         return result
     }
 
     private static func micros(_ nanoseconds: Int64) -> String {
-        BenchReport.grouped(Int(nanoseconds / 1000))
+        Int(nanoseconds / 1000).grouped
     }
 }

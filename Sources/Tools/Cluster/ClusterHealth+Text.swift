@@ -51,7 +51,7 @@ extension ClusterHealth.MemberHealth {
     fileprivate var row: [String] {
         [
             member.name, member.liveness.rawValue, "\(member.address)",
-            health.map { BenchReport.grouped($0.keys) } ?? "-",
+            health.map { $0.keys.grouped } ?? "-",
             health.map { ByteSizeFormat.approximate($0.memory) } ?? "-",
             health?.memoryLimit.map { ByteSizeFormat.approximate($0) } ?? "-",
             "\(member.recoveringPartitions)", repair.map { "\($0.hints)" } ?? "-", lastSyncText,

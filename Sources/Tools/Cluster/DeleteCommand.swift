@@ -71,7 +71,7 @@ extension Invocation {
         console.printMessage("\(preview.summary):\n\(preview.keyLines.dropLast())")
         let keys = count == 1 ? "key" : "keys"
         throw CommandError(
-            "\(BenchReport.grouped(count)) \(keys) would be deleted; nothing was deleted;"
+            "\(count.grouped) \(keys) would be deleted; nothing was deleted;"
                 + " use --yes to confirm"
         )
     }

@@ -55,7 +55,7 @@ struct GrepExplanation {
                 work.skippedBytes, work.documents,
             ]
             return [search.name.isEmpty ? "\(search.node)" : search.name]
-                + numbers.map { BenchReport.grouped(Int(clamping: $0)) }
+                + numbers.map { Int(clamping: $0).grouped }
                 + [milliseconds(Int64(clamping: work.nanoseconds))]
         }
         return TextTable.text([header] + rows, leftAligned: 1)

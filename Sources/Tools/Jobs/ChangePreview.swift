@@ -53,11 +53,11 @@ struct ChangePreview {
 
     var summary: String {
         let total =
-            count == 1 ? "1 document matches" : "\(BenchReport.grouped(count)) documents match"
+            count == 1 ? "1 document matches" : "\(count.grouped) documents match"
         guard collections.count > 0 else { return total }
         let noun = collections.count == 1 ? "collection with all its" : "collections with all their"
         return
-            "\(total), including \(BenchReport.grouped(collections.count)) whole \(noun) elements"
+            "\(total), including \(collections.count.grouped) whole \(noun) elements"
     }
 
     /// One line for each of the first collections and of the first other documents.
@@ -71,7 +71,7 @@ struct ChangePreview {
     var warning: String? {
         let count = all.unreadableValues
         guard count > 0 else { return nil }
-        let values = count == 1 ? "1 value is" : "\(BenchReport.grouped(count)) values are"
+        let values = count == 1 ? "1 value is" : "\(count.grouped) values are"
         let keys = Self.lines(unreadableKeys.map { "\($0)" }, of: count).dropLast()
         return "incomplete: \(values) unreadable and may hide a match (--unreadable):\n\(keys)"
     }
@@ -80,7 +80,7 @@ struct ChangePreview {
     var untestedNote: String? {
         let count = all.untestedValues
         guard count > 0 else { return nil }
-        return "left alone: \(BenchReport.grouped(count)) \(count == 1 ? "key" : "keys") that the"
+        return "left alone: \(count.grouped) \(count == 1 ? "key" : "keys") that the"
             + " conditions could not test, or in which they select only some elements"
     }
 
@@ -95,7 +95,7 @@ struct ChangePreview {
 
     private static func lines(_ names: [String], of count: Int) -> String {
         let rest = count - names.count
-        let lines = rest > 0 ? names + ["and \(BenchReport.grouped(rest)) more"] : names
+        let lines = rest > 0 ? names + ["and \(rest.grouped) more"] : names
         return lines.map { "  \(Job.printable($0))\n" }.joined()
     }
 

@@ -16,17 +16,17 @@ extension Job {
         var (total, verb) = ("", "stored")
         if case .grep(let work) = specification {
             verb = work.action == .delete ? "deleted" : "set to expire"
-            total = work.expectedCount.map { " of \(BenchReport.grouped($0))" } ?? ""
+            total = work.expectedCount.map { " of \($0.grouped)" } ?? ""
         }
         let counts = counts
-        var text = "\(BenchReport.grouped(counts.applied))\(total) documents \(verb)"
+        var text = "\(counts.applied.grouped)\(total) documents \(verb)"
         if counts.skipped > 0 {
-            text += ", \(BenchReport.grouped(counts.skipped)) changed meanwhile"
+            text += ", \(counts.skipped.grouped) changed meanwhile"
         }
-        if counts.rejected > 0 { text += ", \(BenchReport.grouped(counts.rejected)) rejected" }
-        if counts.untested > 0 { text += ", \(BenchReport.grouped(counts.untested)) left alone" }
+        if counts.rejected > 0 { text += ", \(counts.rejected.grouped) rejected" }
+        if counts.untested > 0 { text += ", \(counts.untested.grouped) left alone" }
         if counts.unreadable > 0 {
-            text += ", \(BenchReport.grouped(counts.unreadable)) unreadable"
+            text += ", \(counts.unreadable.grouped) unreadable"
         }
         return state == .completed ? text : text + ", \(doneParts) of \(parts.count) parts done"
     }
@@ -34,7 +34,7 @@ extension Job {
     /// One line for each kind of error that a worker has reported.
     var errorLines: [String] {
         errors.map {
-            let times = $0.count > 1 ? " (\(BenchReport.grouped($0.count)) times)" : ""
+            let times = $0.count > 1 ? " (\($0.count.grouped) times)" : ""
             return Self.printable("\($0.worker): \($0.code): \($0.message)\(times)")
         }
     }
@@ -45,7 +45,7 @@ extension Job {
             [
                 job.id, job.specification.kind, job.state.rawValue, job.owner.name,
                 job.createdAt.rfc3339.prefix(19) + "Z", "\(job.doneParts)/\(job.parts.count)",
-                BenchReport.grouped(job.counts.applied),
+                job.counts.applied.grouped,
                 printable(String(job.subject.prefix(40))),
             ]
         }
@@ -64,7 +64,7 @@ extension Job {
         let workers = workers(at: now).map {
             [
                 Self.printable($0.name), $0.isActive ? "working" : "idle", "\($0.doneParts)",
-                BenchReport.grouped($0.counts.applied),
+                $0.counts.applied.grouped,
             ]
         }
         if !workers.isEmpty {

@@ -56,8 +56,8 @@ extension Setting {
         benchPatterns, seed, skipLoad, keepKeys,
     ]
 
-    package static let mode = Flag<String>(
-        flag: "mode", .choice(["proxy", "direct", "both"]), default: .text("both"), .load,
+    package static let mode = Flag<BenchMode>(
+        flag: "mode", .choice(of: BenchMode.self), default: .text("both"), .load,
         for: ["bench"],
         "How requests are routed: proxy sends all through one node, direct sends each to the "
             + "key's replicas.")

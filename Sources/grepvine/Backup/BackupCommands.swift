@@ -51,7 +51,7 @@ extension Command {
             console.printMessage("grepvine: \(message)")
         }
         console.output.write(
-            "\(BenchReport.grouped(manifest.keys)) keys"
+            "\(manifest.keys.grouped) keys"
                 + " (\(ByteSizeFormat.approximate(manifest.bytes))) in \(directory)\n")
         return missing == 0 ? .success : .partial
     }
@@ -83,11 +83,11 @@ extension Command {
         }
         if let warning = manifest.incompleteWarning { invocation.console.printMessage(warning) }
         guard keys == manifest.keys, reports.allSatisfy(\.corruptRanges.isEmpty) else {
-            let (found, all) = (BenchReport.grouped(keys), BenchReport.grouped(manifest.keys))
+            let (found, all) = (keys.grouped, manifest.keys.grouped)
             invocation.console.printMessage("grepvine: \(found) of \(all) keys are valid")
             return .negative
         }
-        invocation.console.output.write("all \(BenchReport.grouped(keys)) keys are valid\n")
+        invocation.console.output.write("all \(keys.grouped) keys are valid\n")
         return manifest.missing == 0 ? .success : .partial
     }
 
@@ -106,7 +106,7 @@ extension Command {
             [
                 path, manifest.began.rfc3339,
                 manifest.missing == 0 ? "complete" : "\(manifest.missing) partitions missing",
-                BenchReport.grouped(manifest.keys), ByteSizeFormat.approximate(manifest.bytes),
+                manifest.keys.grouped, ByteSizeFormat.approximate(manifest.bytes),
             ]
         }
         invocation.console.output.write(
@@ -119,8 +119,8 @@ extension BackupManifest {
     /// The message that `backup verify` and `restore` print, or nil if the backup is complete.
     var incompleteWarning: String? {
         guard missing > 0 else { return nil }
-        return "grepvine: the backup is incomplete: \(BenchReport.grouped(missing)) of"
-            + " \(BenchReport.grouped(Partition.count)) partitions could not be read in full when"
+        return "grepvine: the backup is incomplete: \(missing.grouped) of"
+            + " \(Partition.count.grouped) partitions could not be read in full when"
             + " it was created"
     }
 }

@@ -71,30 +71,30 @@ private struct RestoreRun {
         } catch {
             console.errors.write(progress.clearLineSequence)
             console.printMessage(
-                "grepvine: the restore stopped after \(BenchReport.grouped(progress.itemCount)) of"
-                    + " \(BenchReport.grouped(manifest.keys)) keys; run it again with --overwrite")
+                "grepvine: the restore stopped after \(progress.itemCount.grouped) of"
+                    + " \(manifest.keys.grouped) keys; run it again with --overwrite")
             throw error
         }
         console.errors.write(progress.clearLineSequence)
         let missing = manifest.keys - progress.itemCount - expired - unselected
         if failedWrites > 0 {
             console.printMessage(
-                "grepvine: failed to write \(BenchReport.grouped(failedWrites)) keys; remove the"
+                "grepvine: failed to write \(failedWrites.grouped) keys; remove the"
                     + " cause and run the restore again with --overwrite")
         }
         if missing > failedWrites {
             let (count, all) = (missing - failedWrites, manifest.keys)
             console.printMessage(
-                "grepvine: \(BenchReport.grouped(count)) of \(BenchReport.grouped(all))"
+                "grepvine: \(count.grouped) of \(all.grouped)"
                     + " keys are corrupt in the backup")
         }
         if let warning = manifest.incompleteWarning { console.printMessage(warning) }
         let source = manifest.missing == 0 ? "" : ", from an incomplete backup"
         console.output.write(
-            "restored \(BenchReport.grouped(progress.itemCount)) keys"
+            "restored \(progress.itemCount.grouped) keys"
                 + " (\(ByteSizeFormat.approximate(progress.bytes))),"
-                + " \(BenchReport.grouped(expired))"
-                + " expired, \(BenchReport.grouped(missing)) missing\(source)\n")
+                + " \(expired.grouped)"
+                + " expired, \(missing.grouped) missing\(source)\n")
         if unselected > 0, unselected == manifest.keys, manifest.missing == 0 {
             console.printMessage("grepvine: no key in the backup matches the selection")
             return .negative

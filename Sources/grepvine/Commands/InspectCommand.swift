@@ -57,8 +57,8 @@ enum InspectFormatter {
         let rows = reports.map { report in
             [
                 report.path, state(report), report.latest.rfc3339,
-                grouped(report.values), grouped(report.tombstones), grouped(report.metadataRecords),
-                grouped(report.usedBytes), grouped(report.size), report.owner.short,
+                report.values.grouped, report.tombstones.grouped, report.metadataRecords.grouped,
+                report.usedBytes.grouped, report.size.grouped, report.owner.short,
             ]
         }
         return TextTable.text(
@@ -66,8 +66,6 @@ enum InspectFormatter {
                 + rows,
             leftAligned: 3)
     }
-
-    private static func grouped(_ number: Int) -> String { BenchReport.grouped(number) }
 
     private static func state(_ report: RecordFileReport) -> String {
         if let first = report.corruptRanges.first {

@@ -63,7 +63,7 @@ private struct ExportRun {
     }
 
     var summary: String {
-        "\(BenchReport.grouped(progress.itemCount)) keys"
+        "\(progress.itemCount.grouped) keys"
             + " (\(ByteSizeFormat.approximate(progress.bytes)))"
     }
 
@@ -83,7 +83,7 @@ private struct ExportRun {
         let outcome = reader.pages.outcome(found: true)
         for message in outcome.messages { console.printMessage("grepvine: \(message)") }
         if omitted > 0 {
-            console.printMessage("grepvine: \(BenchReport.grouped(omitted)) keys were not exported")
+            console.printMessage("grepvine: \(omitted.grouped) keys were not exported")
         }
         return outcome.code == .success && omitted == 0
     }

@@ -85,9 +85,9 @@ private struct Importer {
             return try await share(file, identity, inOrder: inOrder, run, jobs, evictions)
         } catch {
             let totals = sender.totals
-            let more = ", and up to \(BenchReport.grouped(totals.unconfirmed)) more may be stored"
+            let more = ", and up to \(totals.unconfirmed.grouped) more may be stored"
             report.note(
-                "this run stored \(BenchReport.grouped(totals.stored)) documents"
+                "this run stored \(totals.stored.grouped) documents"
                     + (totals.unconfirmed > 0 ? more : ""))
             // The outcome of the last request may be that nothing was written.
             if let failure = error as? Failure, totals.stored + totals.unconfirmed > 0 {
@@ -161,7 +161,7 @@ private struct Importer {
             run.report.note(
                 job.isFinished
                     ? "job \(job.id) is \(job.state)"
-                    : "job \(job.id) is unfinished, with \(BenchReport.grouped(job.counts.applied))"
+                    : "job \(job.id) is unfinished, with \(job.counts.applied.grouped)"
                         + " documents stored; run the same command again to resume")
         }
         do {

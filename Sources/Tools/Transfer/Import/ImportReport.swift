@@ -91,10 +91,10 @@ final class ImportReport {
         } else {
             let share =
                 counts.applied == own.applied
-                ? "" : " (\(BenchReport.grouped(own.applied)) by this run)"
+                ? "" : " (\(own.applied.grouped) by this run)"
             console.output.write(
-                "imported \(BenchReport.grouped(counts.applied)) documents\(share),"
-                    + " \(BenchReport.grouped(counts.rejected)) rejected, in \(seconds) s"
+                "imported \(counts.applied.grouped) documents\(share),"
+                    + " \(counts.rejected.grouped) rejected, in \(seconds) s"
                     + "\(isComplete ? "" : "; the import is incomplete")\n")
         }
         return isComplete && counts.rejected == 0 ? .success : .partial

@@ -24,7 +24,7 @@ struct JobCalls: Sendable {
                 report.note("the last import of this file is \(old.state); importing it again")
             case _? where restarts: _ = try await send(.cancel(id))
             case let old?:
-                let count = BenchReport.grouped(old.counts.applied)
+                let count = old.counts.applied.grouped
                 report.note(
                     "continuing job \(id), which has stored \(count) documents; --restart starts"
                         + " from the first line")

@@ -67,7 +67,7 @@ struct DocumentWalk: Sendable {
     private mutating func addFile(_ path: [UInt8], size: Int) {
         if size > maxFileSize {
             let reason =
-                "file is \(BenchReport.grouped(size)) bytes, the limit is"
+                "file is \(size.grouped) bytes, the limit is"
                 + " \(ByteSizeFormat.text(maxFileSize)) (max-value-size)"
             failed.append(RejectedPath(path: path, reason: reason))
         } else {

@@ -59,8 +59,8 @@ struct LoadReport: Sendable {
         lines += Self.lines("skipped", skipped)
         if let abortError {
             lines.append(
-                "grepvine: \(abortError.message); \(BenchReport.grouped(failures)) of"
-                    + " \(BenchReport.grouped(total)) documents were not stored")
+                "grepvine: \(abortError.message); \(failures.grouped) of"
+                    + " \(total.grouped) documents were not stored")
         }
         return lines
     }
@@ -78,7 +78,7 @@ struct LoadReport: Sendable {
             "\(label) \(String(decoding: $0.path, as: UTF8.self)): \($0.reason)"
         }
             + rest.prefix(maxListedPaths).map {
-                "\(label) \(BenchReport.grouped($0.count)) more: \($0.reason)"
+                "\(label) \($0.count.grouped) more: \($0.reason)"
             }
     }
 
@@ -94,9 +94,9 @@ struct LoadReport: Sendable {
 
     func summary(seconds: Double) -> String {
         let rate = Int(Double(documents) / max(seconds, 1e-3))
-        return "loaded \(BenchReport.grouped(documents)) documents"
+        return "loaded \(documents.grouped) documents"
             + " (\(ByteSizeFormat.approximate(bytes))) in \((seconds * 100).rounded() / 100) s,"
-            + " \(BenchReport.grouped(rate)) documents/s; skipped \(skipped.count), failed"
+            + " \(rate.grouped) documents/s; skipped \(skipped.count), failed"
             + " \(failures)\n"
     }
 }

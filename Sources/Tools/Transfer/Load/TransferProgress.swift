@@ -60,10 +60,10 @@ package struct TransferProgress: Sendable {
             total == nil ? done : "\(done) of \(all)"
         }
         var text =
-            part(BenchReport.grouped(itemCount), BenchReport.grouped(total ?? 0)) + " \(unitName)"
+            part(itemCount.grouped, (total ?? 0).grouped) + " \(unitName)"
         let done = ByteSizeFormat.approximate(bytes)
         text += ", " + (totalBytes > 0 ? part(done, ByteSizeFormat.approximate(totalBytes)) : done)
-        text += ", \(BenchReport.grouped(Int(Double(items) / seconds))) \(unitName)/s"
+        text += ", \(Int(Double(items) / seconds).grouped) \(unitName)/s"
         text += ", \(ByteSizeFormat.approximate(Int(Double(size) / seconds)))/s"
         if let total, itemCount > 0, itemCount < total {
             let rest = seconds * (Double(total) / Double(itemCount) - 1)
@@ -83,7 +83,7 @@ package struct TransferProgress: Sendable {
         let rest =
             rate >= 1 ? ", \(Int((Double(totalBytes - done) / rate).rounded(.up))) s left" : ""
         return (isTerminal ? "[\(bar)] " : "") + "\(done * 100 / totalBytes)%,"
-            + " \(BenchReport.grouped(itemCount)) \(unitName),"
+            + " \(itemCount.grouped) \(unitName),"
             + " \(ByteSizeFormat.approximate(Int(max(0, rate))))/s\(rest)"
     }
 }

@@ -70,9 +70,9 @@ struct MigrationReport {
         let seconds = (Double(CurrentProcess.monotonicNanoseconds - start) / 1e8).rounded() / 10
         let isComplete = problems.isEmpty && rejected == 0
         let summary =
-            "\(isDryRun ? "would copy" : "copied") \(BenchReport.grouped(copied)) keys"
-            + " (\(ByteSizeFormat.approximate(bytes))), \(BenchReport.grouped(gone)) expired or"
-            + " deleted, \(BenchReport.grouped(rejected)) not copied, in \(seconds) s"
+            "\(isDryRun ? "would copy" : "copied") \(copied.grouped) keys"
+            + " (\(ByteSizeFormat.approximate(bytes))), \(gone.grouped) expired or"
+            + " deleted, \(rejected.grouped) not copied, in \(seconds) s"
             + "\(isComplete ? "" : "; the copy is incomplete")\n"
         let line = JSONWriter.line { json in
             json.member("complete", isComplete)
