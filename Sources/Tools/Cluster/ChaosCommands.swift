@@ -71,14 +71,8 @@ extension Invocation {
     }
 
     fileprivate func set(_ faults: LinkFaults) async throws -> ExitCode {
-        let directions: ChaosDirections =
-            switch values[.direction] {
-            case "in": .incoming
-            case "out": .outgoing
-            default: .both
-            }
-        return try await send(
-            .set(faults, peer: peer, directions, duration: values[.faultDuration]))
+        try await send(
+            .set(faults, peer: peer, values[.direction], duration: values[.faultDuration]))
     }
 
     fileprivate func send(_ request: ChaosRequest) async throws -> ExitCode {

@@ -15,7 +15,7 @@ extension Setting {
     static let peer = Flag<String?>(
         flag: "peer", .text("NAME|all"), default: .text("all"), .general,
         for: ["chaos set", "chaos partition"], "Peer whose traffic is affected.")
-    static let direction = Flag<String>(
+    static let direction = Flag<ChaosDirections>(
         flag: "direction", .choice(["in", "out", "both"]), default: .text("both"), .general,
         for: ["chaos set", "chaos partition"],
         "Affect traffic from the peer (in), to the peer (out), or both.")

@@ -84,6 +84,12 @@ extension ContentType: SettingValue {
     }
 }
 
+extension ChaosDirections: SettingValue {
+    package static func parse(_ input: SettingInput) -> Self? {
+        [Self.incoming, .outgoing, .both].first { $0.description == input.text }
+    }
+}
+
 extension Probability: SettingValue {
     package static func parse(_ input: SettingInput) -> Self? {
         input.text.flatMap(PercentFormat.parse)

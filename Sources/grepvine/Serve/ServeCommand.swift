@@ -60,7 +60,7 @@ extension ServerConfiguration {
         node.commit = buildCommit()
         node.scriptEngine = values[.scripting] ? .lua : nil
         node.webConsoleFiles = WebConsole.files
-        node.use(gossipPreset: values[.gossipPreset])
+        node.use(gossipPreset: values[.gossipPreset].rawValue)
         for setting in values.settings where values.isSet(setting) {
             (setting.binding as? SettingBinding)?.set(&self, values.input(of: setting))
         }
@@ -104,7 +104,7 @@ extension LogWriter {
     /// Creates a log writer from the log settings. A non-nil `minLevel` overrides `--log-level`.
     init(_ values: ResolvedSettings, name: String, minLevel: LogEvent.Level? = nil) {
         self.init(
-            node: name, format: Format(rawValue: values[.logFormat]),
-            minimum: minLevel ?? LogEvent.Level(name: values[.logLevel]) ?? .info)
+            node: name, format: Format(rawValue: values[.logFormat].rawValue),
+            minimum: minLevel ?? values[.logLevel])
     }
 }

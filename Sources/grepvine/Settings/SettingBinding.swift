@@ -1,6 +1,7 @@
 import GrepvineDistCore
+package import GrepvineReplication
 import GrepvineServer
-import GrepvineTools
+package import GrepvineTools
 
 /// Binds a setting to a property of `ServerConfiguration`. The property's initial value is also the
 /// setting's default, so each default is defined once.
@@ -40,3 +41,16 @@ extension FsyncPolicy: SettingValue {}
 extension NodeConfiguration.Compression: SettingValue {}
 extension NodeConfiguration.RESPMode: SettingValue {}
 extension GossipEncryption: SettingValue {}
+
+extension LogEvent.Level: SettingValue {
+    package static func parse(_ input: SettingInput) -> Self? {
+        input.text.flatMap(Self.init(name:))
+    }
+}
+
+/// The value of `--log-format`.
+enum LogFormatChoice: String, CaseIterable, SettingValue { case auto, text, json }
+/// The value of `--gossip-preset`.
+enum GossipPreset: String, CaseIterable, SettingValue { case local, lan, wan }
+/// The value of `--trace-compression`.
+enum TraceCompression: String, CaseIterable, SettingValue { case none, gzip }

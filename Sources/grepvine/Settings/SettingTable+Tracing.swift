@@ -44,8 +44,9 @@ extension Setting {
     static let traceTimeout = Flag<Duration>(
         key: "trace.timeout", .duration(.milliseconds(10)...(.seconds(300))), default: .text("10s"),
         .tracing, for: nodes, "Maximum time for one request to the endpoint.")
-    static let traceCompression = Flag<String>(
-        key: "trace.compression", .choice(["none", "gzip"]), default: .text("none"), .tracing,
+    static let traceCompression = Flag<TraceCompression>(
+        key: "trace.compression", .choice(of: TraceCompression.self), default: .text("none"),
+        .tracing,
         for: nodes, "Compression of the requests to the endpoint.")
 }
 

@@ -199,8 +199,8 @@ extension Setting {
     static let replicas = Setting(
         key: "replicas", .integer(ClusterSetting.replicasRange), to: \.node.replicas, .cluster,
         for: nodes, "Replication factor: the number of nodes that store each key.")
-    static let gossipPreset = Flag<String>(
-        key: "gossip.preset", .choice(["local", "lan", "wan"]), default: .text("lan"), .cluster,
+    static let gossipPreset = Flag<GossipPreset>(
+        key: "gossip.preset", .choice(of: GossipPreset.self), default: .text("lan"), .cluster,
         for: nodes,
         "Default timings for gossip and failure detection: local (one machine), lan (one "
             + "site) or wan (several sites).")
@@ -247,11 +247,11 @@ extension Setting {
             + "values are kept on disk only; without it, writes are rejected. s3fifo: keys "
             + "that have expired or were not read recently are evicted, oldest first. "
             + "volatile-s3fifo: only keys that have an expiry are evicted.")
-    static let logFormat = Flag<String>(
-        key: "log.format", .choice(["auto", "text", "json"]), default: .text("auto"), .logs,
+    static let logFormat = Flag<LogFormatChoice>(
+        key: "log.format", .choice(of: LogFormatChoice.self), default: .text("auto"), .logs,
         for: nodes, "Format of log messages; auto is text on a terminal and JSON otherwise.")
-    static let logLevel = Flag<String>(
-        key: "log.level", .choice(["debug", "info", "warning", "error"]), default: .text("info"),
+    static let logLevel = Flag<LogEvent.Level>(
+        key: "log.level", .choice(LogEvent.Level.allCases.map(\.name)), default: .text("info"),
         .logs, for: nodes, "Lowest level of messages to log.")
 
 }

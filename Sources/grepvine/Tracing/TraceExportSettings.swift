@@ -33,7 +33,7 @@ struct TraceExportSettings: Sendable {
         headers = try Self.headers(values, console)
         caFile = values[.traceCA]
         timeout = values[.traceTimeout]
-        usesGzip = values[.traceCompression] == "gzip"
+        usesGzip = values[.traceCompression] == .gzip
         var resource = ["service.version": ServerVersion.version, "host.name": console.hostName]
         for (name, value) in try Self.pairs(.traceAttributes, values) { resource[name] = value }
         if resource["service.name"] == nil || values.origin(of: .traceService) != .defaultValue {
