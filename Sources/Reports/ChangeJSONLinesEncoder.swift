@@ -53,11 +53,6 @@ package struct ChangeJSONLinesEncoder {
         }
     }
 
-    /// Returns the last record of a stream that has failed.
-    package static func failure(_ failure: Failure) -> [UInt8] {
-        GrepJSONLinesEncoder.failure(failure)
-    }
-
     /// Starts the next batch. The previous batch must have been written completely.
     package mutating func startBatch(_ batch: ChangeBatch) {
         events = batch.events[...]

@@ -99,7 +99,7 @@ struct HTTPChangesHandler: HTTPHandler {
     func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer) {
         guard !encoder.isWithinRecord else { return }
         let failure = Failure(Failure.Code(rawValue: problem.code), problem.detail)
-        call.write(ChangeJSONLinesEncoder.failure(failure), &output)
+        call.write(GrepJSONLinesEncoder.failure(failure), &output)
         call.endStream(&output)
     }
 

@@ -13,7 +13,7 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         var deletion = BulkKeyDeleter(
-            invocation.cluster, level: values[.consistency],
+            cluster: invocation.cluster, level: values[.consistency],
             version: try values.version(.retrying))
         let selectsByPattern = values[.keyPrefix] != nil || !values[.glob].isEmpty
         guard selectsByPattern != !invocation.arguments.isEmpty else {
@@ -79,7 +79,7 @@ extension Invocation {
 
 /// Deletes keys concurrently and collects the failures.
 struct BulkKeyDeleter {
-    private let cluster: ClientFactory
+    let cluster: ClientFactory
     let level: Consistency?
     /// The write version to reuse when retrying an earlier delete (`--retrying`); nil for a new
     /// delete.
@@ -92,12 +92,6 @@ struct BulkKeyDeleter {
     /// The number of keys that share one timeout.
     private static let batchSize = 256
     private static let maxListedFailures = 20
-
-    init(_ cluster: ClientFactory, level: Consistency?, version: Version?) {
-        self.cluster = cluster
-        self.level = level
-        self.version = version
-    }
 
     mutating func run(_ pages: inout KeyPager, _ client: Client) async throws {
         while !pages.isFinished, abortError == nil {

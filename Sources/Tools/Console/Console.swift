@@ -15,27 +15,14 @@ package struct Console: Sendable {
     /// Registers a closure that the first SIGINT or SIGTERM calls instead of ending the process.
     var onInterrupt: @Sendable (@escaping @Sendable () -> Void) -> Void = { _ in }
 
-    init(
-        output: BufferedOutput, errors: BufferedOutput, variables: [String: RawArgument],
-        hostName: String,
-        readFile: @escaping @Sendable (RawArgument) throws(CommandError) -> [UInt8]
-    ) {
-        self.output = output
-        self.errors = errors
-        self.variables = variables
-        self.hostName = hostName
-        self.readFile = readFile
-    }
-
     /// Returns the console of the running process.
     package static func process() -> Console {
-        var console = Console(
+        Console(
             output: BufferedOutput(descriptor: STDOUT_FILENO),
             errors: BufferedOutput(descriptor: STDERR_FILENO),
             variables: CurrentProcess.environment,
-            hostName: HostName.current, readFile: FileReader.read)
-        console.onInterrupt = ShutdownSignals.install
-        return console
+            hostName: HostName.current, readFile: FileReader.read,
+            onInterrupt: ShutdownSignals.install)
     }
 
     /// Writes one line to standard error and flushes it.

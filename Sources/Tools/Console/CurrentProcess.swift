@@ -1,5 +1,7 @@
 import FoundationEssentials
 import Glibc
+import GrepvineDistCore
+import GrepvineTransport
 
 /// The environment variables and clocks of the running process.
 package enum CurrentProcess {
@@ -13,11 +15,7 @@ package enum CurrentProcess {
     }
 
     /// Monotonic time in nanoseconds since an arbitrary origin.
-    package static var monotonicNanoseconds: Int64 {
-        var time = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &time)
-        return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
-    }
+    package static var monotonicNanoseconds: Int64 { SystemClock.instant().nanoseconds }
 }
 
 /// The system's message for the current value of `errno`.

@@ -34,26 +34,16 @@ extension Command {
         if let change = try GrepChange(invocation, request.query) {
             return try await invocation.cluster.use(change.run)
         }
-        if invocation.values[.explain] {
-            return try await invocation.cluster.use { client in
-                try await GrepExplanation(request, invocation.console).run(client)
-            }
-        }
-        return try await invocation.cluster.use { client in
-            try await GrepRun(request, invocation.console).run(client)
-        }
+        let run = GrepRun(request: request, console: invocation.console)
+        if invocation.values[.explain] { return try await invocation.cluster.use(run.explain) }
+        return try await invocation.cluster.use(run.run)
     }
 }
 
 /// Runs one cluster grep and prints the hits as they arrive.
 struct GrepRun {
-    private let request: GrepCommandOptions
-    private let console: Console
-
-    init(_ request: GrepCommandOptions, _ console: Console) {
-        self.request = request
-        self.console = console
-    }
+    let request: GrepCommandOptions
+    let console: Console
 
     func run(_ client: Client) async throws -> ExitCode {
         var printer = GrepPrinter(request.style)

@@ -83,34 +83,25 @@ package class Setting: Hashable, @unchecked Sendable {
     /// Declares a setting that can come from a flag, the environment, the configuration file or a
     /// default. The names derive from the key: `resp.port` is `--resp-port` and
     /// `GREPVINE_RESP_PORT`.
-    package init(
+    package convenience init(
         key: String, _ kind: SettingKind, default defaultValue: DefaultValue = .none,
         _ section: Section, for commands: [String], isSecret: Bool = false,
         binding: (any Sendable)? = nil, _ help: String
     ) {
-        self.key = key
-        flag = SettingReport.flag(of: key)
-        short = nil
-        shortNegation = nil
-        original = nil
-        self.kind = kind
-        self.binding = binding
-        self.defaultValue = defaultValue
-        self.section = section
-        self.commands = commands
-        self.help = help
-        self.isSecret = isSecret
-        isRipgrepFlag = false
+        self.init(
+            flag: SettingReport.flag(of: key), key: key, kind, default: defaultValue, section,
+            for: commands, isSecret: isSecret, binding: binding, help)
     }
 
-    /// Declares a command-line-only flag, without an environment variable or configuration key.
+    /// Declares a flag. Without a key, only the command line can set it.
     package init(
-        flag: String, short: Character? = nil, shortNegation: Character? = nil, _ kind: SettingKind,
-        default defaultValue: DefaultValue = .none, _ section: Section, for commands: [String],
+        flag: String, key: String? = nil, short: Character? = nil, shortNegation: Character? = nil,
+        _ kind: SettingKind, default defaultValue: DefaultValue = .none, _ section: Section,
+        for commands: [String], isSecret: Bool = false, binding: (any Sendable)? = nil,
         isRipgrepFlag: Bool = false, original: Setting? = nil, _ help: String
     ) {
         self.flag = flag
-        key = nil
+        self.key = key
         self.short = short
         self.shortNegation = shortNegation
         self.kind = kind
@@ -118,8 +109,8 @@ package class Setting: Hashable, @unchecked Sendable {
         self.section = section
         self.commands = commands
         self.help = help
-        binding = nil
-        isSecret = false
+        self.binding = binding
+        self.isSecret = isSecret
         self.isRipgrepFlag = isRipgrepFlag
         self.original = original
     }

@@ -60,8 +60,7 @@ extension Command {
 extension Setting {
     static let mcp: [Setting] = [
         Setting(
-            key: "mcp.write", .toggle, to: \.node.allowsMCPWrites, .node,
-            for: ["serve", "dev", "config show"],
+            key: "mcp.write", .toggle, to: \.node.allowsMCPWrites, .node, for: nodes,
             "Offer the tools write, edit and delete at /mcp on the HTTP port."),
         write,
     ]

@@ -21,15 +21,14 @@ extension Setting {
 
     static let clientEndpoint: [Setting] = [
         Setting(
-            key: "client.host", .host, to: \.node.clientHost, .node, for: ["serve", "config show"],
+            key: "client.host", .host, to: \.node.clientHost, .node, for: serveCommands,
             "Host name advertised to clients, which they verify this node's certificate "
                 + "against. Default: --advertise."),
         Setting(
-            key: "client.port", .port, to: \.node.clientPort, .node, for: ["serve", "config show"],
+            key: "client.port", .port, to: \.node.clientPort, .node, for: serveCommands,
             "Port advertised to Swift clients and the command line. Default: --port."),
         Setting(
-            key: "client.resp_port", .port, to: \.node.clientRESPPort, .node,
-            for: ["serve", "config show"],
+            key: "client.resp_port", .port, to: \.node.clientRESPPort, .node, for: serveCommands,
             "Port advertised to Redis clients. Default: --resp-port."),
     ]
 }

@@ -100,6 +100,6 @@ extension Setting {
             key: key, kind, to: path,
             default: .byPreset(
                 .gossipPreset, local: text(.local), lan: text(.lan), wan: text(.wan)), .gossip,
-            for: ["serve", "dev", "config show"], help)
+            for: nodes, help)
     }
 }

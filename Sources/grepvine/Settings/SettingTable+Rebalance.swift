@@ -3,8 +3,6 @@ import GrepvineTools
 
 /// Settings for growing and shrinking a cluster.
 extension Setting {
-    private static let nodes = ["serve", "dev", "config show"]
-
     static let rebalance: [Setting] = [
         Setting(
             key: "auto.join", .choice(["on", "off"]), to: \.node.rebalance.autoJoin, .cluster,

@@ -4,8 +4,6 @@ import GrepvineTools
 /// Settings for hinted handoff, anti-entropy repair, tombstone purging and scrubbing (periodic
 /// checksum verification).
 extension Setting {
-    private static let nodes = ["serve", "dev", "config show"]
-
     static let repair: [Setting] = [
         Setting(
             key: "hints.memory", .bytes(ServerConfiguration.hintMemoryRange),

@@ -4,8 +4,6 @@ package import GrepvineTools
 
 /// Settings for the sampling and export of traces.
 extension Setting {
-    private static let nodes = ["serve", "dev", "config show"]
-
     static let tracing: [Setting] = [
         traceEndpoint,
         Setting(

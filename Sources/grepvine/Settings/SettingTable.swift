@@ -18,8 +18,8 @@ extension Setting {
         return all.filter { $0.commands.contains(where: names.contains) }
     }
 
-    private static let serveCommands = ["serve", "config show"]
-    private static let nodes = ["serve", "dev", "config show"]
+    static let serveCommands = ["serve", "config show"]
+    static let nodes = ["serve", "dev", "config show"]
 
     private static let serve: [Setting] = [
         nodeName, listen, port, respPort, httpPort, advertise,
@@ -154,8 +154,7 @@ extension Setting {
                 + "before it is disconnected."),
         logFormat, logLevel,
         Setting(
-            key: "enable_chaos", .toggle, to: \.node.allowsChaos, .node,
-            for: ["serve", "dev", "config show"],
+            key: "enable_chaos", .toggle, to: \.node.allowsChaos, .node, for: nodes,
             "Unstable, for tests: allow `grepvine chaos` to drop, delay and block this node's "
                 + "internode traffic. Anyone who can reach the port can then do so."),
     ]

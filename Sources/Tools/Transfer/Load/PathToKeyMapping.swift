@@ -2,19 +2,14 @@ import GrepvineDistCore
 
 /// Derives a document's key from its file path by removing `--strip` and prepending `--prefix`.
 struct PathToKeyMapping: Sendable {
-    let prefix: [UInt8]
-    let strip: [UInt8]
-
-    init(prefix: RawArgument, strip: RawArgument) {
-        self.prefix = prefix.bytes
-        self.strip = strip.bytes
-    }
+    let prefix: RawArgument
+    let strip: RawArgument
 
     /// Returns the key for a file's path; nil if nothing remains after `--strip` or the key would
     /// exceed the maximum key length.
     func key(for path: [UInt8]) -> Key? {
-        let rest = path.starts(with: strip) ? path.dropFirst(strip.count) : path[...]
-        let name = prefix + rest
+        let rest = path.starts(with: strip.bytes) ? path.dropFirst(strip.bytes.count) : path[...]
+        let name = prefix.bytes + rest
         return rest.isEmpty || name.count > Key.maxLength ? nil : Key(name)
     }
 }

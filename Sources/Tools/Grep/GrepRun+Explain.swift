@@ -3,25 +3,16 @@ import GrepvineDistCore
 import GrepvineSearch
 
 /// Implements `grep --explain`: prints the trigram query plan and each node's search statistics.
-struct GrepExplanation {
-    private let query: GrepQuery
-    private let timeout: Duration?
-    private let console: Console
-
-    init(_ request: GrepCommandOptions, _ console: Console) {
-        (query, timeout) = (request.query, request.timeout)
-        self.console = console
-    }
-
-    func run(_ client: Client) async throws -> ExitCode {
-        var query = query
+extension GrepRun {
+    func explain(_ client: Client) async throws -> ExitCode {
+        var query = request.query
         if query.target != .unreadableValues { query.output = .lineCounts }
         let usesIndex = query.target == .values || query.target == .rawValues
         let plan = usesIndex ? (try? TrigramPlan(query)) : nil
         let start = CurrentProcess.monotonicNanoseconds
         var (documents, lines) = (0, 0)
         var summary = GrepSummary()
-        for try await event in client.grep(query, timeout: timeout) {
+        for try await event in client.grep(query, timeout: request.timeout) {
             switch event {
             case .hit(let hit):
                 documents += 1
@@ -42,7 +33,7 @@ struct GrepExplanation {
         return outcome.code
     }
 
-    static func table(_ searches: [NodeSearchStats]) -> String {
+    private static func table(_ searches: [NodeSearchStats]) -> String {
         let header = [
             "node", "segments", "blocks", "candidates", "bytes indexed", "scanned", "skipped",
             "documents", "ms",
