@@ -37,8 +37,14 @@ package struct GrepRequestBuilder {
             guard let number = Int(String(decoding: value ?? [], as: UTF8.self)) else {
                 throw GrepOptionError("\(option.name) must be an integer")
             }
-            try setNumber(option, number, range.lowerBound...(max ?? range.upperBound), set)
-        case .bytes(let set): try setBytes(option, value ?? [], set)
+            let (lowest, highest) = (range.lowerBound, max ?? range.upperBound)
+            guard (lowest...highest).contains(number) else {
+                throw GrepOptionError(
+                    "\(option.name) is \(number), it must be between \(lowest) and \(highest)")
+            }
+            set(&self, number)
+        case .bytes(let set):
+            set(&query, try Self.bytes(value ?? [], option.name, maxLength: Key.maxLength))
         case .keyVersion(let set):
             guard let seen = GrepQuery.KeyVersion(value ?? []) else {
                 throw GrepOptionError(
@@ -61,12 +67,11 @@ package struct GrepRequestBuilder {
         case (_, .array(let values)) where option.isRepeatable:
             for value in values { try set(option, value) }
         case (.flag, .bool(let isOn)): try set(option, Array((isOn ? "true" : "false").utf8))
-        case (.number(let range, let set), .number(let number)):
-            try markSeen(option)
+        case (.number, .number(let number)):
             guard let integer = Int(exactly: number) else {
                 throw GrepOptionError("\(option.name) must be an integer")
             }
-            try setNumber(option, integer, range, set)
+            try set(option, Array(String(integer).utf8))
         case (.bytes, .text(let text)), (.text, .text(let text)), (.keyVersion, .text(let text)):
             try set(option, Array(text.utf8))
         default:
@@ -105,10 +110,7 @@ package struct GrepRequestBuilder {
     package func stored(_ name: [UInt8]) throws(GrepOptionError) -> [UInt8] {
         let prefix = DatabaseKeyPrefix.prefix(query.database ?? 0)
         let limit = Key.maxLength - prefix.count
-        guard name.count <= limit else {
-            throw GrepOptionError("key or prefix is \(name.count) bytes, the limit is \(limit)")
-        }
-        return prefix + name
+        return prefix + (try Self.bytes(name, "key or prefix", maxLength: limit))
     }
 
     /// Whether the request selects documents by a pattern or a JSON path.
@@ -124,28 +126,6 @@ package struct GrepRequestBuilder {
         seenOptions.append(option)
     }
 
-    private mutating func setNumber(
-        _ option: GrepOption, _ number: Int, _ range: ClosedRange<Int>,
-        _ set: GrepOption.SetNumber
-    ) throws(GrepOptionError) {
-        guard range.contains(number) else {
-            throw GrepOptionError(
-                "\(option.name) is \(number), it must be between \(range.lowerBound) and"
-                    + " \(range.upperBound)")
-        }
-        set(&self, number)
-    }
-
-    private mutating func setBytes(
-        _ option: GrepOption, _ bytes: [UInt8], _ set: GrepOption.SetBytes
-    ) throws(GrepOptionError) {
-        guard bytes.count <= Key.maxLength else {
-            throw GrepOptionError(
-                "\(option.name) is \(bytes.count) bytes, the limit is \(Key.maxLength)")
-        }
-        set(&query, bytes)
-    }
-
     package static func parseFlag(_ name: String, _ value: [UInt8]?) throws(GrepOptionError) -> Bool
     {
         switch value.map({ String(decoding: $0, as: UTF8.self) }) {
@@ -155,12 +135,19 @@ package struct GrepRequestBuilder {
         }
     }
 
-    private static func text(
+    private static func bytes(
         _ bytes: [UInt8], _ subject: String, maxLength: Int
-    ) throws(GrepOptionError) -> String {
+    ) throws(GrepOptionError) -> [UInt8] {
         guard bytes.count <= maxLength else {
             throw GrepOptionError("\(subject) is \(bytes.count) bytes, the limit is \(maxLength)")
         }
+        return bytes
+    }
+
+    private static func text(
+        _ bytes: [UInt8], _ subject: String, maxLength: Int
+    ) throws(GrepOptionError) -> String {
+        let bytes = try Self.bytes(bytes, subject, maxLength: maxLength)
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw GrepOptionError("\(subject) is not valid UTF-8")
         }

@@ -46,30 +46,19 @@ extension GrepStyle {
     static func unescaped(_ text: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = []
         var rest = text[...]
+        let escapes: [Unicode.Scalar: UInt8] = ["t": 9, "n": 10, "r": 13, "0": 0, "\\": 92]
         while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "\\"), let letter = rest.first else {
-                bytes.append(byte)
-                continue
-            }
+            let letter = byte == UInt8(ascii: "\\") ? rest.first.map { Unicode.Scalar($0) } : nil
             let digits = String(decoding: rest.dropFirst().prefix(2), as: UTF8.self)
-            switch letter {
-            case UInt8(ascii: "t"): bytes.append(9)
-            case UInt8(ascii: "n"): bytes.append(10)
-            case UInt8(ascii: "r"): bytes.append(13)
-            case UInt8(ascii: "0"): bytes.append(0)
-            case UInt8(ascii: "\\"): bytes.append(byte)
-            case UInt8(ascii: "x"):
-                guard digits.utf8.count == 2, let value = UInt8(digits, radix: 16) else {
-                    bytes.append(byte)
-                    continue
-                }
+            if let letter, let value = escapes[letter] {
                 bytes.append(value)
-                rest.removeFirst(2)
-            default:
+                rest.removeFirst()
+            } else if letter == "x", digits.utf8.count == 2, let value = UInt8(digits, radix: 16) {
+                bytes.append(value)
+                rest.removeFirst(3)
+            } else {
                 bytes.append(byte)
-                continue
             }
-            rest.removeFirst()
         }
         return bytes
     }

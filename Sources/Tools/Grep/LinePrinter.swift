@@ -21,20 +21,12 @@ struct LinePrinter {
             printPrefix(line, key, line.offset, column: nil, to: &bytes)
             return printText(line.terminatedBytes, line, [], to: &bytes)
         }
-        if style.onlyMatching {
+        if style.onlyMatching || style.perMatch {
             for match in line.matches {
                 printPrefix(
-                    line, key, line.offset + match.lowerBound, column: match.lowerBound,
-                    to: &bytes)
-                let text = line.bytes[match]
-                printText(text, line, [text.startIndex..<text.endIndex], to: &bytes)
-            }
-        } else if style.perMatch {
-            for match in line.matches {
-                printPrefix(
-                    line, key, line.offset + match.lowerBound, column: match.lowerBound,
-                    to: &bytes)
-                printText(line.terminatedBytes, line, [match], to: &bytes)
+                    line, key, line.offset + match.lowerBound, column: match.lowerBound, to: &bytes)
+                let text = style.onlyMatching ? line.bytes[match] : line.terminatedBytes
+                printText(text, line, [match], to: &bytes)
             }
         } else {
             let column = line.matches.first?.lowerBound
@@ -53,19 +45,17 @@ struct LinePrinter {
             print(key: key, to: &bytes)
             bytes += style.endsKeysWithNUL ? [0] : separator
         }
-        if style.lineNumbers {
-            if style.color { bytes += GrepColors.line }
-            bytes += String(line.number).utf8
-            if style.color { bytes += GrepColors.reset }
-            bytes += separator
-        }
-        if style.columns, let column { printUncolored(column + 1, separator, to: &bytes) }
-        if style.offsets { printUncolored(offset, separator, to: &bytes) }
+        if style.lineNumbers { printField(line.number, GrepColors.line, separator, to: &bytes) }
+        // ripgrep surrounds a field without a colour with reset sequences.
+        let plain = GrepColors.reset
+        if style.columns, let column { printField(column + 1, plain, separator, to: &bytes) }
+        if style.offsets { printField(offset, plain, separator, to: &bytes) }
     }
 
-    /// Prints a numeric field that has no colour. ripgrep still surrounds it with reset sequences.
-    private func printUncolored(_ number: Int, _ separator: [UInt8], to bytes: inout [UInt8]) {
-        if style.color { bytes += GrepColors.reset }
+    private func printField(
+        _ number: Int, _ color: [UInt8], _ separator: [UInt8], to bytes: inout [UInt8]
+    ) {
+        if style.color { bytes += color }
         bytes += String(number).utf8
         if style.color { bytes += GrepColors.reset }
         bytes += separator

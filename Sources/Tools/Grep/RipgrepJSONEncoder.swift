@@ -44,9 +44,7 @@ struct RipgrepJSONEncoder {
                 json.member("deadline_passed", summary.deadlinePassed)
                 json.object("elapsed_total") { Self.write(elapsed, isSorted: true, to: &$0) }
                 json.member("limit_reached", summary.limitReached)
-                json.array("missing_partitions") { json in
-                    for partition in summary.missing { json.value(Int(partition.number)) }
-                }
+                json.member("missing_partitions", encoding: summary.missing)
                 json.member("reasons", summary.reasonNames)
                 json.object("stats") { json in
                     json.member("bytes_printed", found.printed)
@@ -71,14 +69,10 @@ struct RipgrepJSONEncoder {
             json.member("lines", data: Array(line.terminatedBytes))
             json.member("line_number", line.number)
             json.member("absolute_offset", line.offset)
-            json.array("submatches") { json in
-                for match in line.matches {
-                    json.object { json in
-                        json.member("match", data: Array(line.bytes[match]))
-                        json.member("start", match.lowerBound)
-                        json.member("end", match.upperBound)
-                    }
-                }
+            json.objects("submatches", of: line.matches) { json, match in
+                json.member("match", data: Array(line.bytes[match]))
+                json.member("start", match.lowerBound)
+                json.member("end", match.upperBound)
             }
         }
     }
