@@ -7,9 +7,8 @@ enum FileReader {
     static let maxFileSize = 512 << 20
 
     static func read(_ path: RawArgument) throws(CommandError) -> [UInt8] {
-        switch read(path.bytes, limit: maxFileSize) {
-        case .success(let bytes): return bytes
-        case .failure(let readError): throw CommandError("\(path): \(readError.reason)")
+        do { return try read(path.bytes, limit: maxFileSize) } catch {
+            throw CommandError("\(path): \(error.reason)")
         }
     }
 
@@ -20,11 +19,26 @@ enum FileReader {
 
     /// Reads until end of file rather than trusting the reported size, because the file may be
     /// growing.
-    static func read(_ path: [UInt8], limit: Int) -> Result<[UInt8], ReadError> {
+    static func read(_ path: [UInt8], limit: Int) throws(ReadError) -> [UInt8] {
         let file = path.withPath { open($0, O_RDONLY | O_CLOEXEC) }
-        guard file >= 0 else { return .failure(ReadError(reason: systemError)) }
+        guard file >= 0 else { throw ReadError(reason: systemError) }
         defer { close(file) }
-        return readAll(file, limit: limit)
+        var fileInfo = stat()
+        fstat(file, &fileInfo)
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(min(max(0, Int(fileInfo.st_size)), limit) + 1)
+        var chunk = [UInt8](repeating: 0, count: 64 << 10)
+        while true {
+            let count = Glibc.read(file, &chunk, chunk.count)
+            if count < 0, errno == EINTR { continue }
+            guard count >= 0 else { throw ReadError(reason: systemError) }
+            if count == 0 { return bytes }
+            bytes += chunk[..<count]
+            guard bytes.count <= limit else {
+                throw ReadError(
+                    reason: "file size exceeds the limit of \(ByteSizeFormat.text(limit))")
+            }
+        }
     }
 
     /// Returns the names in a directory in bytewise order, without `.` and `..`.
@@ -45,25 +59,6 @@ enum FileReader {
         return names.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
-    static func readAll(_ file: Int32, limit: Int) -> Result<[UInt8], ReadError> {
-        var fileInfo = stat()
-        fstat(file, &fileInfo)
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(min(max(0, Int(fileInfo.st_size)), limit) + 1)
-        var chunk = [UInt8](repeating: 0, count: 64 << 10)
-        while true {
-            let count = Glibc.read(file, &chunk, chunk.count)
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { return .failure(ReadError(reason: systemError)) }
-            if count == 0 { return .success(bytes) }
-            bytes += chunk[..<count]
-            guard bytes.count <= limit else {
-                return .failure(
-                    ReadError(
-                        reason: "file size exceeds the limit of \(ByteSizeFormat.text(limit))"))
-            }
-        }
-    }
 }
 
 extension [UInt8] {

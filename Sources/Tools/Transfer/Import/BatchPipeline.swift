@@ -1,3 +1,4 @@
+import GrepvineClient
 import GrepvineDistCore
 
 /// The batches of an import that are in flight. Their number and size are bounded, their results
@@ -14,7 +15,7 @@ struct BatchPipeline {
     }
 
     private struct Pending {
-        let task: Task<Result<IngestResult, Failure>, Never>
+        let task: Task<IngestResult, any Error>
         let keyHashes: Set<Int>
         let bytes: Range<Int>
         let lines: Range<Int>
@@ -50,11 +51,7 @@ struct BatchPipeline {
     }
 
     mutating func start(_ batch: ImportBatch, endOffset: Int, nextLine: Int) {
-        let task = Task { [send] () -> Result<IngestResult, Failure> in
-            do throws(Failure) { return .success(try await send(batch)) } catch {
-                return .failure(error)
-            }
-        }
+        let task = Task { [send] in try await send(batch) }
         pending.append(
             Pending(
                 task: task, keyHashes: batch.keyHashes, bytes: offset..<endOffset,
@@ -66,19 +63,19 @@ struct BatchPipeline {
     mutating func next() async throws(Failure) -> Acknowledgement? {
         guard !pending.isEmpty else { return nil }
         let oldest = pending.removeFirst()
-        switch await oldest.task.value {
-        case .success(let result):
+        do {
+            let result = try await oldest.task.value
             return Acknowledgement(
                 result: result, endOffset: oldest.bytes.upperBound, lines: oldest.lines)
-        case .failure(let failure):
+        } catch {
             await cancel()
-            throw failure
+            throw Failure(callError: error)
         }
     }
 
     mutating func cancel() async {
         for batch in pending { batch.task.cancel() }
-        for batch in pending { _ = await batch.task.value }
+        for batch in pending { _ = await batch.task.result }
         pending = []
     }
 }

@@ -45,21 +45,24 @@ struct DocumentWalk: Sendable {
     private mutating func visit(_ start: [UInt8]) {
         var pending = [PendingPath(path: start, isExplicit: true)]
         while let next = pending.popLast() {
-            switch Self.fileInfo(of: next) {
-            case .failure(let readError):
-                let rejected = RejectedPath(path: next.path, reason: readError.reason)
+            var fileInfo = stat()
+            let code = next.path.withPath {
+                next.isExplicit ? stat($0, &fileInfo) : lstat($0, &fileInfo)
+            }
+            guard code == 0 else {
+                let rejected = RejectedPath(path: next.path, reason: systemError)
                 if next.isExplicit { missing.append(rejected) } else { failed.append(rejected) }
-            case .success(let fileInfo):
-                switch fileInfo.st_mode & S_IFMT {
-                case S_IFDIR:
-                    // Pushed in reverse, so that the stack pops them in order.
-                    pending += names(in: next.path).reversed().map {
-                        PendingPath(path: Self.join(next.path, $0), isExplicit: false)
-                    }
-                case S_IFREG: addFile(next.path, size: Int(fileInfo.st_size))
-                case S_IFLNK: skip(next, "a symbolic link")
-                default: skip(next, "not a regular file")
+                continue
+            }
+            switch fileInfo.st_mode & S_IFMT {
+            case S_IFDIR:
+                // Pushed in reverse, so that the stack pops them in order.
+                pending += names(in: next.path).reversed().map {
+                    PendingPath(path: Self.join(next.path, $0), isExplicit: false)
                 }
+            case S_IFREG: addFile(next.path, size: Int(fileInfo.st_size))
+            case S_IFLNK: skip(next, "a symbolic link")
+            default: skip(next, "not a regular file")
             }
         }
     }
@@ -87,14 +90,6 @@ struct DocumentWalk: Sendable {
             failed.append(RejectedPath(path: path, reason: error.reason))
             return []
         }
-    }
-
-    private static func fileInfo(of entry: PendingPath) -> Result<stat, FileReader.ReadError> {
-        var fileInfo = stat()
-        let code = entry.path.withPath {
-            entry.isExplicit ? stat($0, &fileInfo) : lstat($0, &fileInfo)
-        }
-        return code == 0 ? .success(fileInfo) : .failure(FileReader.ReadError(reason: systemError))
     }
 
     private static func join(_ folder: [UInt8], _ name: [UInt8]) -> [UInt8] {

@@ -96,29 +96,29 @@ struct LoadRun {
             return .rejected(
                 rejection("key would be empty or longer than the limit of \(Key.maxLength) bytes"))
         }
-        switch FileReader.read(file.path, limit: maxValueSize) {
-        case .failure(let readError): return .rejected(rejection(readError.reason))
-        case .success(let bytes):
-            var type = ContentType(path: file.path, content: bytes)
-            do throws(SchemaViolation) {
-                let plan = DocumentPlan(type: type, expiration: nil, rule: (ttl: nil, schema: nil))
-                _ = try plan.check(bytes)
-            } catch {
-                // The extension is wrong, so the content decides.
-                type = ContentType(path: [], content: bytes)
+        let bytes: [UInt8]
+        do { bytes = try FileReader.read(file.path, limit: maxValueSize) } catch {
+            return .rejected(rejection(error.reason))
+        }
+        var type = ContentType(path: file.path, content: bytes)
+        do throws(SchemaViolation) {
+            let plan = DocumentPlan(type: type, expiration: nil, rule: (ttl: nil, schema: nil))
+            _ = try plan.check(bytes)
+        } catch {
+            // The extension is wrong, so the content decides.
+            type = ContentType(path: [], content: bytes)
+        }
+        do throws(Failure) {
+            try await client.setWithRetries(key, bytes, type, at: level)
+            return .stored(bytes: bytes.count)
+        } catch {
+            let commandError = CommandError(error)
+            if commandError.code == .unreachable {
+                return .aborted(cluster.commandError(error))
             }
-            do throws(Failure) {
-                try await client.setWithRetries(key, bytes, type, at: level)
-                return .stored(bytes: bytes.count)
-            } catch {
-                let commandError = CommandError(error)
-                if commandError.code == .unreachable {
-                    return .aborted(cluster.commandError(error))
-                }
-                return error.code == .overloaded
-                    ? .overloaded(rejection(commandError.message))
-                    : .rejected(rejection(commandError.message))
-            }
+            return error.code == .overloaded
+                ? .overloaded(rejection(commandError.message))
+                : .rejected(rejection(commandError.message))
         }
     }
 }
