@@ -144,7 +144,8 @@ struct ImportFileTests {
 
     @Test("the progress bar shows the job's share, and a rate without earlier work")
     func progressBar() {
-        var progress = TransferProgress("documents", totalBytes: 1000, isTerminal: true, start: 0)
+        var progress = TransferProgress(
+            "documents", totalBytes: 1000, on: ToolRun.console(isTerminal: true), start: 0)
         progress.update(items: 4, bytes: 400)
         progress.update(items: 5, bytes: 500)
         #expect(

@@ -64,14 +64,15 @@ struct LoadTests {
     func progress() {
         let second: Int64 = 1_000_000_000
         var log = TransferProgress(
-            "files", total: 20, totalBytes: 4096, isTerminal: false, start: 0)
+            "files", total: 20, totalBytes: 4096, on: ToolRun.console(isTerminal: false), start: 0)
         for _ in 0..<5 { log.add(bytes: 512) }
         #expect(log.lineIfDue(at: 4 * second) == nil)
         #expect(
             log.lineIfDue(at: 5 * second)
                 == "5 of 20 files, 2.5 KiB of 4.0 KiB, 1 files/s, 512 B/s, 15 s left\n")
         #expect(log.lineIfDue(at: 6 * second) == nil)
-        var live = TransferProgress("files", total: 1, totalBytes: 0, isTerminal: true, start: 0)
+        var live = TransferProgress(
+            "files", total: 1, totalBytes: 0, on: ToolRun.console(isTerminal: true), start: 0)
         live.add(bytes: 0)
         #expect(
             live.lineIfDue(at: second) == "\r\u{1b}[K1 of 1 files, 0 B, 1 files/s, 0 B/s")

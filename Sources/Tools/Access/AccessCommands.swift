@@ -75,8 +75,8 @@ extension Command {
             throw CommandError("the node's response holds no token")
         }
         if !values[.json] {
-            invocation.console.printMessage(
-                "grepvine: created token \(entry.name);"
+            invocation.console.warn(
+                "created token \(entry.name);"
                     + " expires: \(entry.expiry?.rfc3339 ?? "never")"
             )
         }
@@ -133,8 +133,7 @@ extension Invocation {
     }
 
     fileprivate func print(_ rows: [[String]], json: (inout JSONWriter) -> Void) {
-        console.output.write(
-            values[.json] ? JSONWriter.line(json) : TextTable.text(rows, leftAligned: 4))
+        print(TextTable.text(rows, leftAligned: 4), json: JSONWriter.line(json))
     }
 
     /// Prints the result of a change, and names the nodes that have not confirmed it.
@@ -146,8 +145,8 @@ extension Invocation {
             json.member("unconfirmed", report.unconfirmed)
         }
         guard !report.unconfirmed.isEmpty else { return .success }
-        console.printMessage(
-            "grepvine: not confirmed by \(report.unconfirmed.joined(separator: ", ")); the change"
+        console.warn(
+            "not confirmed by \(report.unconfirmed.joined(separator: ", ")); the change"
                 + " is stored, and applies there once those nodes reconnect")
         return .partial
     }

@@ -56,7 +56,7 @@ struct GrepBench {
         }
         console.output.write(TextTable.text(rows, leftAligned: 1))
         if isComplete { return .success }
-        console.printMessage("grepvine: incomplete: some runs did not search all partitions")
+        console.warn("incomplete: some runs did not search all partitions")
         return .partial
     }
 

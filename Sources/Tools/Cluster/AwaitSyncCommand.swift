@@ -72,7 +72,7 @@ private struct SyncWaiter {
         let memberList = try await MemberList.fetch(client, after: lastMemberList)
         lastMemberList = memberList
         if nonMembers == nil {
-            for warning in memberList.warnings { console.printMessage("grepvine: \(warning)") }
+            for warning in memberList.warnings { console.warn(warning) }
             nonMembers = memberList.nonMembers.map(\.name)
         }
         for member in memberList.members {

@@ -77,9 +77,7 @@ extension Invocation {
 
     fileprivate func send(_ request: ChaosRequest) async throws -> ExitCode {
         let report = try await cluster.proxied.use { try await $0.chaos(request) }
-        console.output.write(
-            values[.json] ? JSONWriter.line(encoding: report) : ChaosFormatter.table(report)
-        )
+        print(ChaosFormatter.table(report), json: JSONWriter.line(encoding: report))
         return .success
     }
 }

@@ -51,7 +51,7 @@ extension Command {
             try await deletion.run(&pages, client)
         }
         let outcome = pages.outcome(found: true)
-        for message in outcome.messages { invocation.console.printMessage("grepvine: \(message)") }
+        for message in outcome.messages { invocation.console.warn(message) }
         let code = try deletion.report(to: invocation.console)
         return outcome.code == .partial ? .partial : code
     }
@@ -140,11 +140,10 @@ struct BulkKeyDeleter {
         console.output.write("\(deleted)\n")
         guard !failures.isEmpty else { return deleted > 0 ? .success : .negative }
         for (key, commandError) in failures.prefix(Self.maxListedFailures) {
-            console.printMessage("grepvine: \(key): \(commandError.message)")
+            console.warn("\(key): \(commandError.message)")
         }
         if failures.count > Self.maxListedFailures {
-            console.printMessage(
-                "grepvine: \(failures.count - Self.maxListedFailures) more keys were not deleted")
+            console.warn("\(failures.count - Self.maxListedFailures) more keys were not deleted")
         }
         return abortError == nil ? .partial : .unreachable
     }

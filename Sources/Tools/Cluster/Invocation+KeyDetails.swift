@@ -27,7 +27,7 @@ extension Invocation {
             }
         }
         let outcome = reader.pages.outcome(found: found)
-        for message in problems + outcome.messages { console.printMessage("grepvine: \(message)") }
+        for message in problems + outcome.messages { console.warn(message) }
         return problems.isEmpty ? outcome.code : .partial
     }
 }

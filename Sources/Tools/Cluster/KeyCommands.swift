@@ -33,8 +33,7 @@ extension Command {
             if output.isTerminal, entry.value.last != .lineFeed { output.write("\n") }
         }
         guard encodings.isUnreadable else { return .success }
-        invocation.console.printMessage(
-            "grepvine: incomplete: \(invocation.key) is unreadable (\(encodings))")
+        invocation.console.warn("incomplete: \(invocation.key) is unreadable (\(encodings))")
         return .partial
     }
 
@@ -68,7 +67,7 @@ extension Command {
             json.member("acks", receipt.acks)
             json.member("owners", receipt.owners)
         }
-        invocation.console.output.write(values[.json] ? report : "stored\n")
+        invocation.print("stored\n", json: report)
         return .success
     }
 
@@ -129,7 +128,7 @@ extension ResolvedSettings {
 extension Invocation {
     /// Reports on standard error that the key does not exist, and returns exit code 1.
     fileprivate func reportNotFound() -> ExitCode {
-        console.printMessage("grepvine: key not found: \(key)")
+        console.warn("key not found: \(key)")
         return .negative
     }
 }

@@ -74,7 +74,7 @@ extension Command {
             return pages.outcome(found: count > 0)
         }
         if counts { output.write("\(count)\n") }
-        for message in outcome.messages { invocation.console.printMessage("grepvine: \(message)") }
+        for message in outcome.messages { invocation.console.warn(message) }
         return outcome.code
     }
 }

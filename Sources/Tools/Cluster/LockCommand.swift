@@ -33,7 +33,7 @@ extension Command {
                     }
                 }
             } catch let failure as Failure where failure.code == .conflict {
-                invocation.console.printMessage("grepvine: \(failure.message)")
+                invocation.console.warn(failure.message)
                 return .negative
             }
         }

@@ -16,10 +16,9 @@ extension Command {
         let console = invocation.console
         let members = try await invocation.cluster.use { try await $0.members() }
         let color = console.usesColor(invocation.values[.color])
-        console.output.write(
-            invocation.values[.json]
-                ? JSONWriter.line(encoding: members)
-                : MemberFormatter.table(members, invocation.layout, color: color))
+        invocation.print(
+            MemberFormatter.table(members, invocation.layout, color: color),
+            json: JSONWriter.line(encoding: members))
         return .success
     }
 
@@ -30,10 +29,9 @@ extension Command {
         let placement = try await invocation.cluster.use {
             try await $0.explain(invocation.key)
         }
-        invocation.console.output.write(
-            invocation.values[.json]
-                ? JSONWriter.line(encoding: placement)
-                : KeyPlacementFormatter.text(placement, invocation.layout))
+        invocation.print(
+            KeyPlacementFormatter.text(placement, invocation.layout),
+            json: JSONWriter.line(encoding: placement))
         return .success
     }
 }

@@ -52,11 +52,10 @@ private struct RepairMonitor {
 
     /// Starts repair on each live member, skipping those that own none of the requested partitions.
     mutating func start(on memberList: MemberList) async throws {
-        for warning in memberList.warnings { console.printMessage("grepvine: \(warning)") }
+        for warning in memberList.warnings { console.warn(warning) }
         for member in memberList.members {
             guard member.liveness == .alive else {
-                console.printMessage(
-                    "grepvine: skipped \(member.name), whose state is \(member.liveness)")
+                console.warn("skipped \(member.name), whose state is \(member.liveness)")
                 continue
             }
             do throws(Failure) {
@@ -66,7 +65,7 @@ private struct RepairMonitor {
                 if error.code == .permissionDenied { throw error }
                 if await hasNothingToRepair(member, after: error, memberList) { continue }
                 isMissingReplies = true
-                console.printMessage("grepvine: \(member.name): \(CommandError(error).message)")
+                console.warn("\(member.name): \(CommandError(error).message)")
             }
         }
         if nodes.isEmpty { throw CommandError("no live member has anything to repair") }

@@ -26,7 +26,7 @@ extension Command {
                 ("lifetime", old?.lifetime != nil && rule.lifetime == nil),
                 ("schema", old?.validation != nil && rule.validation == nil),
             ] where isLost {
-                invocation.console.printMessage("grepvine: the rule no longer sets a \(name)")
+                invocation.console.warn("the rule no longer sets a \(name)")
             }
             return rollout
         }
@@ -52,7 +52,7 @@ extension Command {
         details: ["With --json, the list includes the schemas."]
     ) { invocation in
         let list = try await invocation.cluster.use { try await $0.prefixRules() }
-        invocation.console.output.write(invocation.values[.json] ? list.json : list.text)
+        invocation.print(list.text, json: list.json)
         return .success
     }
 
@@ -66,7 +66,7 @@ extension Command {
         guard let rule = EffectiveRule(of: key, in: list) else {
             throw CommandError("no rule applies to \(Key(key))", .negative)
         }
-        invocation.console.output.write(invocation.values[.json] ? rule.json : rule.text)
+        invocation.print(rule.text, json: rule.json)
         return .success
     }
 }

@@ -15,10 +15,9 @@ extension Command {
         let prefix = try Key.checkedPrefix(invocation.arguments.first?.bytes ?? [])
         let query = StatisticsQuery(prefix: prefix)
         let statistics = try await invocation.cluster.use { try await $0.statistics(query) }
-        invocation.console.output.write(
-            invocation.values[.json] ? statistics.json : statistics.table)
+        invocation.print(statistics.table, json: statistics.json)
         guard let warning = statistics.warning else { return .success }
-        invocation.console.printMessage("grepvine: \(warning)")
+        invocation.console.warn(warning)
         return .partial
     }
 }

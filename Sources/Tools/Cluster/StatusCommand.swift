@@ -20,8 +20,7 @@ extension Command {
                 return ClusterHealth(problems: [error.message])
             }
         }
-        invocation.console.output.write(
-            invocation.values[.json] ? health.json : health.text(invocation.layout))
+        invocation.print(health.text(invocation.layout), json: health.json)
         return health.isHealthy ? .success : .negative
     }
 }

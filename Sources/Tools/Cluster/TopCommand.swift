@@ -34,7 +34,7 @@ extension Invocation {
             if isLive { console.output.write("\u{1b}[H\u{1b}[2J") }
             console.output.write(values[.json] ? top.json : text)
             let (isWritten, warning) = (console.output.flush(), walk.warning ?? latest.warning)
-            if let warning { console.printMessage("grepvine: \(warning)") }
+            if let warning { console.warn(warning) }
             guard isLive, isWritten else { return warning == nil ? .success : .partial }
             try await Task.sleep(for: .seconds(2))
         }

@@ -41,4 +41,9 @@ package struct Invocation: Sendable {
         (self.command, self.values, self.arguments) = (command, values, arguments)
         self.console = console
     }
+
+    /// Prints a result in the form that `--json` selects.
+    package func print(_ text: @autoclosure () -> String, json: @autoclosure () -> String) {
+        console.output.write(values[.json] ? json() : text())
+    }
 }

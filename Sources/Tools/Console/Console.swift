@@ -26,18 +26,20 @@ package struct Console: Sendable {
     }
 
     /// Writes one line to standard error and flushes it.
-    package func printMessage(_ message: String) {
-        errors.write(message + "\n")
+    package func printMessage(_ message: String, terminator: String = "\n") {
+        errors.write(message + terminator)
         _ = errors.flush()
     }
+
+    /// Writes a diagnostic to standard error, after the name of the program.
+    package func warn(_ message: String) { printMessage("grepvine: \(message)") }
 
     /// Whether a person can see a question and answer it.
     package var canAsk: Bool { errors.isTerminal && isatty(STDIN_FILENO) == 1 }
 
     /// Asks a question on the terminal, and throws unless the answer is yes.
     package func confirm(_ question: String) throws(CommandError) {
-        errors.write("\(question) [y/N] ")
-        _ = errors.flush()
+        printMessage("\(question) [y/N]", terminator: " ")
         guard ["y", "yes"].contains(readLine()?.lowercased()) else {
             throw CommandError("not confirmed; nothing was changed")
         }

@@ -73,7 +73,7 @@ struct GrepRun {
         let outcome = GrepOutcome(
             summary, hasMatches: hasMatches,
             query: request.isQuiet ? nil : request.query, isTerminal: console.errors.isTerminal)
-        for message in outcome.messages { console.printMessage("grepvine: \(message)") }
+        for message in outcome.messages { console.warn(message) }
         return outcome.code
     }
 

@@ -29,7 +29,7 @@ extension GrepRun {
         console.output.write(
             "\(lines) lines in \(documents) documents, \(Self.milliseconds(elapsed)) ms\n")
         let outcome = GrepOutcome(summary, hasMatches: lines > 0, query: query)
-        for message in outcome.messages { console.printMessage("grepvine: \(message)") }
+        for message in outcome.messages { console.warn(message) }
         return outcome.code
     }
 

@@ -54,12 +54,11 @@ struct GrepChange {
         if !values[.dryRun] { work.cutoff = try await client.jobs(.cutoff).cutoff }
         let preview = try await ChangePreview(work, client, timeout: values.givenTimeout)
         work.expectedCount = preview.count
-        if let warning = preview.warning { console.printMessage("grepvine: \(warning)") }
-        if let note = preview.untestedNote { console.printMessage("grepvine: \(note)") }
+        if let warning = preview.warning { console.warn(warning) }
+        if let note = preview.untestedNote { console.warn(note) }
         guard preview.count > 0, !values[.dryRun] else {
-            console.output.write(
-                values[.json]
-                    ? preview.json : "\(preview.summary); nothing was changed\n\(preview.keyLines)")
+            invocation.print(
+                "\(preview.summary); nothing was changed\n\(preview.keyLines)", json: preview.json)
             if preview.warning != nil { return .partial }
             return preview.count > 0 ? .success : .negative
         }

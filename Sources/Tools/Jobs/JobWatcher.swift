@@ -68,8 +68,7 @@ struct JobWatcher {
             }
             let line = job.progress + (job.errorLines.last.map { "; last error on \($0)" } ?? "")
             if console.errors.isTerminal {
-                console.errors.write(clearLine + line.prefix(79))
-                _ = console.errors.flush()
+                console.printMessage(clearLine + line.prefix(79), terminator: "")
             } else if let text = throttle.textIfDue(line, at: elapsed) {
                 console.printMessage(text)
             }
@@ -84,8 +83,7 @@ struct JobWatcher {
                 throw error
             }
         }
-        console.errors.write(clearLine)
-        _ = console.errors.flush()
+        console.printMessage(clearLine, terminator: "")
         return finish(report)
     }
 
@@ -99,17 +97,17 @@ struct JobWatcher {
             )
         }
         guard job.state == .completed, job.counts.rejected == 0 else {
-            for line in job.errorLines { console.printMessage("grepvine: \(line)") }
+            for line in job.errorLines { console.warn(line) }
             return .partial
         }
         if case .grep = job.specification, job.repeatedParts > 0 {
-            console.printMessage(
-                "grepvine: \(job.repeatedParts) of \(job.parts.count) parts had to be resumed, so"
+            console.warn(
+                "\(job.repeatedParts) of \(job.parts.count) parts had to be resumed, so"
                     + " the counts may be too low")
         }
         guard job.counts.unreadable > 0 else { return .success }
-        console.printMessage(
-            "grepvine: incomplete: unreadable values may still hold a match; list their keys with"
+        console.warn(
+            "incomplete: unreadable values may still hold a match; list their keys with"
                 + " `grepvine grep --unreadable`")
         return .partial
     }

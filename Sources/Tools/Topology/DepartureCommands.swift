@@ -64,7 +64,7 @@ extension Command {
             let force = invocation.values[.force]
             let started = try await watcher.submit(.remove(names, force: force))
             for warning in started.removalWarnings(since: before, isForced: force) {
-                console.printMessage("grepvine: warning: \(warning)")
+                console.warn("warning: \(warning)")
             }
             let waits = !invocation.values[.noWait]
             return try await invocation.finish(&watcher) { report, _ in

@@ -39,9 +39,7 @@ extension Command {
             try await $0.topologyReport(after: change)
         }
         let formatter = TopologyFormatter(report)
-        invocation.console.output.write(
-            invocation.values[.json]
-                ? formatter.json : formatter.previewText(invocation.layout))
+        invocation.print(formatter.previewText(invocation.layout), json: formatter.json)
         return .success
     }
 
@@ -78,9 +76,7 @@ extension Command {
             json.member("safe", reasons.isEmpty)
             json.member("reasons", reasons)
         }
-        invocation.console.output.write(
-            invocation.values[.json]
-                ? json : ([verdict] + reasons).joined(separator: "\n  ") + "\n")
+        invocation.print(([verdict] + reasons).joined(separator: "\n  ") + "\n", json: json)
         return reasons.isEmpty ? .success : .negative
     }
 }

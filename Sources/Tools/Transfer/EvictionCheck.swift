@@ -53,7 +53,7 @@ package struct EvictionCheck: Sendable {
     /// Reports evictions after a command that has otherwise succeeded, and returns its exit code.
     package func finish(_ code: ExitCode) async -> ExitCode {
         guard code == .success, let reason = await problem() else { return code }
-        console.printMessage("grepvine: incomplete: \(reason)")
+        console.warn("incomplete: \(reason)")
         return .partial
     }
 

@@ -72,7 +72,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         }
         if end != .outputClosed { try handOverCursor() }
         if let problem = problem(at: end) {
-            console.printMessage("grepvine: incomplete: \(problem)")
+            console.warn("incomplete: \(problem)")
             return .partial
         }
         return query.grep != nil && updates == 0 ? .negative : .success
@@ -119,7 +119,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     private mutating func warn(about batch: ChangeBatch) {
         for case .gap(let gap) in batch.events {
             hasGap = true
-            console.printMessage("grepvine: gap: \(gap.explanation)")
+            console.warn("gap: \(gap.explanation)")
         }
         if (batch.missingPartitions > 0) != (missingPartitions > 0) {
             console.printMessage(
@@ -144,7 +144,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         guard options.cursorFile == nil, printer != nil, let cursor = checkpoint?.cursor else {
             return
         }
-        console.printMessage("grepvine: continue with --cursor \(cursor)")
+        console.warn("continue with --cursor \(cursor)")
     }
 
     /// Returns the reason why the output is incomplete, if it is.

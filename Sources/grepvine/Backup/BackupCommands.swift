@@ -20,9 +20,7 @@ extension Command {
         var reader = try EntryReader(invocation.values, maxBatchSize: 4096)
         let began = SystemClock.now().wall
         var writer = try BackupWriter(directory)
-        var progress = TransferProgress(
-            "keys", isTerminal: console.errors.isTerminal,
-            start: CurrentProcess.monotonicNanoseconds)
+        var progress = TransferProgress("keys", on: console)
         var unreadable: [(key: Key, failure: Failure)] = []
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
@@ -36,19 +34,19 @@ extension Command {
                         progress.add(bytes: entry.value.count)
                     }
                 }
-                console.showProgress(&progress)
+                progress.show()
             }
         }
-        console.errors.write(progress.clearLineSequence)
+        progress.clear()
         for (key, failure) in unreadable {
-            console.printMessage("grepvine: \(key) is not in the backup: \(failure.cause)")
+            console.warn("\(key) is not in the backup: \(failure.cause)")
         }
         let pages = reader.pages
         let missing = Set(pages.gaps.missing + unreadable.map { Partition(of: $0.key) }).count
         let manifest = try writer.finish(began: began, missing: missing)
         isFinished = true
         for message in pages.outcome(found: true).messages {
-            console.printMessage("grepvine: \(message)")
+            console.warn(message)
         }
         console.output.write(
             "\(manifest.keys.grouped) keys"
@@ -72,19 +70,18 @@ extension Command {
         let keys = reports.reduce(0) { $0 + $1.values - $1.internalValues }
         for report in reports {
             if report.internalValues > 0 {
-                invocation.console.printMessage(
-                    "grepvine: \(report.path) has chunks or other internal records, which cannot be"
+                invocation.console.warn(
+                    "\(report.path) has chunks or other internal records, which cannot be"
                         + " restored")
             }
             for range in report.corruptRanges {
-                invocation.console.printMessage(
-                    "grepvine: \(report.path) is corrupt at offset \(range.lowerBound)")
+                invocation.console.warn("\(report.path) is corrupt at offset \(range.lowerBound)")
             }
         }
         if let warning = manifest.incompleteWarning { invocation.console.printMessage(warning) }
         guard keys == manifest.keys, reports.allSatisfy(\.corruptRanges.isEmpty) else {
             let (found, all) = (keys.grouped, manifest.keys.grouped)
-            invocation.console.printMessage("grepvine: \(found) of \(all) keys are valid")
+            invocation.console.warn("\(found) of \(all) keys are valid")
             return .negative
         }
         invocation.console.output.write("all \(keys.grouped) keys are valid\n")
@@ -97,9 +94,9 @@ extension Command {
     ) { invocation in
         let path = invocation.path
         let (found, corrupt) = try BackupManifest.all(at: path)
-        for error in corrupt { invocation.console.printMessage("grepvine: \(error)") }
+        for error in corrupt { invocation.console.warn("\(error)") }
         guard !found.isEmpty || !corrupt.isEmpty else {
-            invocation.console.printMessage("grepvine: no finished backup in \(path)")
+            invocation.console.warn("no finished backup in \(path)")
             return .negative
         }
         let rows = found.map { path, manifest in

@@ -62,30 +62,29 @@ private struct RestoreRun {
         cluster = invocation.cluster
         progress = TransferProgress(
             "keys", total: isWhole ? manifest.keys : nil, totalBytes: isWhole ? manifest.bytes : 0,
-            isTerminal: console.errors.isTerminal, start: CurrentProcess.monotonicNanoseconds)
+            on: console)
     }
 
     mutating func run(_ files: [String], _ client: Client) async throws -> ExitCode {
         do {
             for path in files { try await restore(path, client) }
         } catch {
-            console.errors.write(progress.clearLineSequence)
-            console.printMessage(
-                "grepvine: the restore stopped after \(progress.itemCount.grouped) of"
+            progress.warn(
+                "the restore stopped after \(progress.itemCount.grouped) of"
                     + " \(manifest.keys.grouped) keys; run it again with --overwrite")
             throw error
         }
-        console.errors.write(progress.clearLineSequence)
+        progress.clear()
         let missing = manifest.keys - progress.itemCount - expired - unselected
         if failedWrites > 0 {
-            console.printMessage(
-                "grepvine: failed to write \(failedWrites.grouped) keys; remove the"
+            console.warn(
+                "failed to write \(failedWrites.grouped) keys; remove the"
                     + " cause and run the restore again with --overwrite")
         }
         if missing > failedWrites {
             let (count, all) = (missing - failedWrites, manifest.keys)
-            console.printMessage(
-                "grepvine: \(count.grouped) of \(all.grouped)"
+            console.warn(
+                "\(count.grouped) of \(all.grouped)"
                     + " keys are corrupt in the backup")
         }
         if let warning = manifest.incompleteWarning { console.printMessage(warning) }
@@ -96,7 +95,7 @@ private struct RestoreRun {
                 + " \(expired.grouped)"
                 + " expired, \(missing.grouped) missing\(source)\n")
         if unselected > 0, unselected == manifest.keys, manifest.missing == 0 {
-            console.printMessage("grepvine: no key in the backup matches the selection")
+            console.warn("no key in the backup matches the selection")
             return .negative
         }
         return missing == 0 && manifest.missing == 0 ? .success : .partial
@@ -130,7 +129,7 @@ private struct RestoreRun {
                     report(error, item.key)
                 }
             }
-            console.showProgress(&progress)
+            progress.show()
             return abortError == nil
         }
         if let abortError { throw abortError }
@@ -153,7 +152,6 @@ private struct RestoreRun {
     private mutating func report(_ commandError: CommandError, _ key: Key) {
         failedWrites += 1
         guard failedWrites <= Self.maxNamedFailures else { return }
-        console.errors.write(progress.clearLineSequence)
-        console.printMessage("grepvine: \(key) was not restored: \(commandError.message)")
+        progress.warn("\(key) was not restored: \(commandError.message)")
     }
 }

@@ -65,8 +65,8 @@ extension Invocation {
             console.output.write("\(path)/\(name)\n")
         }
         if try directory.authority().expires(within: lifetime) {
-            console.printMessage(
-                "grepvine: warning: the CA expires before these certificates, which are"
+            console.warn(
+                "warning: the CA expires before these certificates, which are"
                     + " refused from then on")
         }
         return .success

@@ -10,7 +10,7 @@ extension Command {
     ) { invocation in
         let topology = try await invocation.cluster.use { try await $0.topology() }
         let list = ClusterSettingList(topology)
-        invocation.console.output.write(invocation.values[.json] ? list.json : list.text)
+        invocation.print(list.text, json: list.json)
         return .success
     }
 
@@ -35,8 +35,7 @@ extension Command {
             await rollout.wait(client, timeout: invocation.values[.timeout])
             return rollout
         }
-        invocation.console.output.write(
-            invocation.values[.json] ? rollout.json : rollout.text)
+        invocation.print(rollout.text, json: rollout.json)
         return rollout.pending.isEmpty ? .success : .negative
     }
 }

@@ -99,9 +99,7 @@ extension Invocation {
     }
 
     fileprivate func print(_ report: KeyringReport) -> ExitCode {
-        console.output.write(
-            values[.json]
-                ? JSONWriter.line(encoding: report) : KeyringFormatter.table(report))
+        print(KeyringFormatter.table(report), json: JSONWriter.line(encoding: report))
         return report.nodes.allSatisfy { $0.state == .current } ? .success : .partial
     }
 }

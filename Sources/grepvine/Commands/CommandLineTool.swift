@@ -20,7 +20,7 @@ enum CommandLineTool {
         _ message: String, _ code: ExitCode, on console: Console
     ) -> ExitCode {
         _ = console.output.flush()
-        console.printMessage("grepvine: \(message)")
+        console.warn(message)
         return code
     }
 
@@ -61,18 +61,17 @@ enum CommandLineTool {
         var values = parser.values
         let ignored = try OpenTelemetryEnvironment(variables: console.variables).apply(to: &values)
         let notices = values.warnings + (ignored.map { [$0] } ?? [])
-        for notice in notices { console.printMessage("grepvine: \(notice)") }
+        for notice in notices { console.warn(notice) }
         func parts(of settings: Setting...) -> [RawArgument] {
             settings.flatMap { values.input(of: $0).parts }
         }
         let prefixes = parts(
             of: .keyPrefix, .addedPrefix, .rolePrefixes, .benchPrefix, .grep(.prefix))
         if prefixes.contains(where: { $0.bytes.contains(UInt8(ascii: "*")) }) {
-            console.printMessage("grepvine: the * in --prefix is a plain character, not a wildcard")
+            console.warn("the * in --prefix is a plain character, not a wildcard")
         }
         if parts(of: .glob, .grep(.glob)).contains(where: { $0.hasPrefix("@db") }) {
-            console.printMessage(
-                "grepvine: --glob matches names without their @dbN/; select a database with --db")
+            console.warn("--glob matches names without their @dbN/; select a database with --db")
         }
         values.fillDefaults(hostName: console.hostName)
         try values.followCgroupLimit(on: console)

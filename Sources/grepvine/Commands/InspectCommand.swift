@@ -18,7 +18,7 @@ extension Command {
             do {
                 try body()
             } catch {
-                invocation.console.printMessage("grepvine: \(error)")
+                invocation.console.warn("\(error)")
                 isValid = false
             }
         }
@@ -43,9 +43,7 @@ extension Command {
                 throw CommandError("no records found in \(path)")
             }
         }
-        invocation.console.output.write(
-            invocation.values[.json]
-                ? InspectFormatter.json(reports) : InspectFormatter.table(reports))
+        invocation.print(InspectFormatter.table(reports), json: InspectFormatter.json(reports))
         return isValid && reports.allSatisfy { $0.corruptRanges.isEmpty && $0.missingBytes == 0 }
             ? .success : .negative
     }

@@ -11,8 +11,7 @@ extension Command {
                 + " release can read a data directory or a backup if it lists its formats."
         ]
     ) { invocation in
-        invocation.console.output.write(
-            invocation.values[.json] ? BuildReport.json : BuildReport.text)
+        invocation.print(BuildReport.text, json: BuildReport.json)
         return .success
     }
 }

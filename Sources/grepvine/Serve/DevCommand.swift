@@ -35,8 +35,8 @@ extension Command {
             invocation.console.output.write(DevCluster.banner(servers))
             _ = invocation.console.output.flush()
         } else if !shutdown.test() {
-            invocation.console.printMessage(
-                "grepvine: warning: the cluster is not healthy yet; see `grepvine status`")
+            invocation.console.warn(
+                "warning: the cluster is not healthy yet; see `grepvine status`")
         }
         for thread in threads { thread.join() }
         try PerCoreNodes.throwFirstFailure(of: servers)

@@ -85,7 +85,7 @@ final class ServiceThread: @unchecked Sendable {
                 case .probe(let isReloading): probe(input.servers, reloading: isReloading)
                 case .notify(let assignments):
                     do { try socket?.send(assignments) } catch {
-                        if !hasFailed { console.printMessage("grepvine: \(error.message)") }
+                        if !hasFailed { console.warn(error.message) }
                         hasFailed = true
                     }
                 }

@@ -30,7 +30,7 @@ extension Command {
         }
         guard run.reportGaps() else {
             if let path = file?.partialPath {
-                console.printMessage("grepvine: the incomplete export is in \(path)")
+                console.warn("the incomplete export is in \(path)")
             }
             return .partial
         }
@@ -57,9 +57,7 @@ private struct ExportRun {
         self.output = output
         self.reader = reader
         writesDocuments = invocation.values[.documents]
-        progress = TransferProgress(
-            "keys", isTerminal: console.errors.isTerminal,
-            start: CurrentProcess.monotonicNanoseconds)
+        progress = TransferProgress("keys", on: console)
     }
 
     var summary: String {
@@ -68,10 +66,10 @@ private struct ExportRun {
     }
 
     mutating func run(_ client: Client) async throws {
-        defer { console.errors.write(progress.clearLineSequence) }
+        defer { progress.clear() }
         while !reader.isFinished, !output.isClosed {
             for (key, result) in try await reader.next(client) { write(key, result) }
-            if !output.isTerminal { console.showProgress(&progress) }
+            if !output.isTerminal { progress.show() }
         }
         guard output.flush(), !output.isClosed else {
             throw CommandError("the export is incomplete: its output is closed or the disk is full")
@@ -81,9 +79,9 @@ private struct ExportRun {
     /// Prints what is missing. Returns true if the export is complete.
     func reportGaps() -> Bool {
         let outcome = reader.pages.outcome(found: true)
-        for message in outcome.messages { console.printMessage("grepvine: \(message)") }
+        for message in outcome.messages { console.warn(message) }
         if omitted > 0 {
-            console.printMessage("grepvine: \(omitted.grouped) keys were not exported")
+            console.warn("\(omitted.grouped) keys were not exported")
         }
         return outcome.code == .success && omitted == 0
     }
@@ -109,9 +107,7 @@ private struct ExportRun {
 
     private mutating func omit(_ key: Key, _ reason: String) {
         omitted += 1
-        console.errors.write(progress.clearLineSequence)
-        console.printMessage(
-            "grepvine: \(JSONWriter.quoted(key.description)) was not exported: \(reason)")
+        progress.warn("\(JSONWriter.quoted(key.description)) was not exported: \(reason)")
     }
 }
 

@@ -99,13 +99,11 @@ private struct Importer {
 
     private func hash(size: Int) throws(CommandError) -> ImportFile {
         let console = invocation.console
-        var progress = TransferProgress(
-            "MiB hashed", totalBytes: size, isTerminal: console.errors.isTerminal,
-            start: CurrentProcess.monotonicNanoseconds)
-        defer { console.errors.write(progress.clearLineSequence) }
+        var progress = TransferProgress("MiB hashed", totalBytes: size, on: console)
+        defer { progress.clear() }
         return try ImportFile(input, size: size) { bytes in
             progress.add(bytes: bytes)
-            console.showProgress(&progress)
+            progress.show()
         }
     }
 

@@ -11,7 +11,6 @@ final class ImportReport {
     private let console: Console
     private let name: String
     private let isJSON: Bool
-    private let start = CurrentProcess.monotonicNanoseconds
     private var progress: TransferProgress
     private var namedLines = 0
     private var hasHinted = false
@@ -21,18 +20,16 @@ final class ImportReport {
     /// - Parameter size: The size of the input in bytes; 0 if it is unknown.
     init(name: String, size: Int, isJSON: Bool, console: Console) {
         (self.console, self.name, self.isJSON) = (console, name, isJSON)
-        progress = TransferProgress(
-            "documents", totalBytes: size, isTerminal: console.errors.isTerminal, start: start)
+        progress = TransferProgress("documents", totalBytes: size, on: console)
     }
 
     func note(_ message: String) {
-        console.errors.write(progress.clearLineSequence)
-        console.printMessage("grepvine: \(message)")
+        progress.warn(message)
     }
 
     func showProgress(documents: Int, bytes: Int) {
         progress.update(items: documents, bytes: bytes)
-        console.showProgress(&progress)
+        progress.show()
     }
 
     /// Counts the result of a batch and prints its rejected lines.
@@ -75,9 +72,8 @@ final class ImportReport {
                     + " the latest errors of job \(job.id) are:")
             for error in job.errors { note("\(error.worker): \(error.code): \(error.message)") }
         }
-        console.errors.write(progress.clearLineSequence)
-        _ = console.errors.flush()
-        let seconds = (Double(CurrentProcess.monotonicNanoseconds - start) / 1e8).rounded() / 10
+        progress.clear()
+        let seconds = (progress.elapsedSeconds * 10).rounded() / 10
         if isJSON {
             console.output.write(
                 JSONWriter.line { json in

@@ -60,10 +60,8 @@ struct LoadRun {
 
     func run(_ client: Client) async -> ExitCode {
         let evictions = await EvictionCheck(client, console)
-        let start = CurrentProcess.monotonicNanoseconds
         var progress = TransferProgress(
-            "files", total: walk.files.count, totalBytes: walk.totalBytes,
-            isTerminal: console.errors.isTerminal, start: start)
+            "files", total: walk.files.count, totalBytes: walk.totalBytes, on: console)
         var report = LoadReport(walk)
         var files = walk.files.makeIterator()
         await UploadWindow(maxCount: maxDocuments).run { () -> (DocumentFile, Int)? in
@@ -77,12 +75,12 @@ struct LoadRun {
                 return false
             }
             report.add(outcome)
-            console.showProgress(&progress)
+            progress.show()
             return report.abortError == nil
         }
-        console.errors.write(progress.clearLineSequence)
+        progress.clear()
         for line in report.lines { console.printMessage(line) }
-        let seconds = Double(CurrentProcess.monotonicNanoseconds - start) / 1e9
+        let seconds = progress.elapsedSeconds
         console.output.write(
             isJSON ? report.json(seconds: seconds) : report.summary(seconds: seconds))
         return await evictions.finish(report.exitCode)
@@ -133,14 +131,5 @@ extension Client {
         _ = try await RetryPolicy.run(attempts: 6, while: \.isRetryable) {
             try await set(key, bytes, contentType: type, expiration: expiration, consistency: level)
         }
-    }
-}
-
-extension Console {
-    /// Writes a progress line to standard error if one is due.
-    package func showProgress(_ progress: inout TransferProgress) {
-        guard let line = progress.lineIfDue(at: CurrentProcess.monotonicNanoseconds) else { return }
-        errors.write(line)
-        _ = errors.flush()
     }
 }

@@ -11,7 +11,8 @@ package struct TransferProgress: Sendable {
     private let totalBytes: Int
     /// On a terminal one line is redrawn ten times a second; otherwise a new line is printed every
     /// five seconds.
-    let isTerminal: Bool
+    private var isTerminal: Bool { console.errors.isTerminal }
+    private let console: Console
     package private(set) var itemCount = 0
     package private(set) var bytes = 0
     private var earlier: (items: Int, bytes: Int)?
@@ -19,12 +20,13 @@ package struct TransferProgress: Sendable {
     private var lastShown: Int64
 
     package init(
-        _ unitName: String, total: Int? = nil, totalBytes: Int = 0, isTerminal: Bool, start: Int64
+        _ unitName: String, total: Int? = nil, totalBytes: Int = 0, on console: Console,
+        start: Int64 = CurrentProcess.monotonicNanoseconds
     ) {
         self.unitName = unitName
         self.total = total
         self.totalBytes = totalBytes
-        self.isTerminal = isTerminal
+        self.console = console
         self.start = start
         lastShown = start
     }
@@ -49,8 +51,22 @@ package struct TransferProgress: Sendable {
         return isTerminal ? "\r\u{1b}[K" + text(at: now) : text(at: now) + "\n"
     }
 
-    /// The escape sequence that clears the progress line; empty if not on a terminal.
-    package var clearLineSequence: String { isTerminal ? "\r\u{1b}[K" : "" }
+    var elapsedSeconds: Double { Double(CurrentProcess.monotonicNanoseconds - start) / 1e9 }
+
+    /// Writes a progress line to standard error if one is due.
+    package mutating func show() {
+        guard let line = lineIfDue(at: CurrentProcess.monotonicNanoseconds) else { return }
+        console.printMessage(line, terminator: "")
+    }
+
+    /// Erases the progress line on a terminal.
+    package func clear() { if isTerminal { console.printMessage("\r\u{1b}[K", terminator: "") } }
+
+    /// Writes a diagnostic in place of the progress line.
+    package func warn(_ message: String) {
+        clear()
+        console.warn(message)
+    }
 
     private func text(at now: Int64) -> String {
         let seconds = Double(max(1, now - start)) / 1e9

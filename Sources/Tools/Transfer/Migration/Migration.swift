@@ -67,8 +67,8 @@ struct Migration {
             }
         }
         let limit = Record.defaultMaxValueSize
-        invocation.console.printMessage(
-            "grepvine: cannot read the cluster's --max-value-size; assuming the default of"
+        invocation.console.warn(
+            "cannot read the cluster's --max-value-size; assuming the default of"
                 + " \(ByteSizeFormat.text(limit))")
         return .check(maxValueSize: limit)
     }

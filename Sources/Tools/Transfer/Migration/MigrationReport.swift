@@ -6,7 +6,6 @@ struct MigrationReport {
     private let console: Console
     private let isJSON: Bool
     private let isDryRun: Bool
-    private let start = CurrentProcess.monotonicNanoseconds
     private var progress: TransferProgress
     private var (copied, bytes, gone, rejected) = (0, 0, 0, 0)
     /// The reasons why keys may be missing without having been named.
@@ -17,29 +16,24 @@ struct MigrationReport {
     init(_ invocation: Invocation, total: Int?) {
         console = invocation.console
         (isJSON, isDryRun) = (invocation.values[.json], invocation.values[.migrationDryRun])
-        progress = TransferProgress(
-            "keys", total: total, isTerminal: console.errors.isTerminal, start: start)
-    }
-
-    func note(_ message: String) {
-        console.errors.write(progress.clearLineSequence)
-        console.printMessage("grepvine: \(message)")
+        progress = TransferProgress("keys", total: total, on: console)
     }
 
     mutating func add(problem: String) {
         guard !problems.contains(problem) else { return }
         problems.append(problem)
-        note("incomplete: \(problem)")
+        progress.warn("incomplete: \(problem)")
     }
 
     mutating func add(_ survey: SourceSurvey) {
         for problem in survey.problems { add(problem: problem) }
         libraries = survey.libraries.sorted()
         for name in libraries {
-            note("function library \"\(name)\" is not copied: Grepvine has no Redis Functions")
+            progress.warn(
+                "function library \"\(name)\" is not copied: Grepvine has no Redis Functions")
         }
         if survey.hasUnknownLibraries {
-            note("the source refused FUNCTION LIST; its functions, if any, are not copied")
+            progress.warn("the source refused FUNCTION LIST; its functions, if any, are not copied")
         }
     }
 
@@ -53,21 +47,20 @@ struct MigrationReport {
             }
         }
         progress.add(items: outcomes.count, bytes: bytes - progress.bytes)
-        console.showProgress(&progress)
+        progress.show()
     }
 
     private mutating func reject(_ key: SourceKey, _ reason: String) {
         rejected += 1
-        note(
+        progress.warn(
             "not copied: \"\(key.name.printable)\" (\(key.type), database \(key.database)):"
                 + " \(reason)")
     }
 
     /// Prints the summary and returns the exit code.
     func finish() -> ExitCode {
-        console.errors.write(progress.clearLineSequence)
-        _ = console.errors.flush()
-        let seconds = (Double(CurrentProcess.monotonicNanoseconds - start) / 1e8).rounded() / 10
+        progress.clear()
+        let seconds = (progress.elapsedSeconds * 10).rounded() / 10
         let isComplete = problems.isEmpty && rejected == 0
         let summary =
             "\(isDryRun ? "would copy" : "copied") \(copied.grouped) keys"
