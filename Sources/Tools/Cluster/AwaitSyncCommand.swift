@@ -28,11 +28,10 @@ extension Command {
 /// Polls all members until the data that each held at the start is known to be on all replicas.
 private struct SyncWaiter {
     /// The synchronisation state that one member last reported.
-    private struct NodeSyncState {
+    private struct NodeSyncState: Encodable {
         let name: String
-        /// The member's anti-entropy status; nil if the member did not reply.
-        let report: RepairReport?
-        let isInSync: Bool
+        let inSync: Bool
+        let state: String
     }
 
     private let client: Client
@@ -56,7 +55,7 @@ private struct SyncWaiter {
     mutating func run() async throws -> Bool {
         while true {
             try await poll()
-            if nodes.allSatisfy(\.isInSync) { return true }
+            if nodes.allSatisfy(\.inSync) { return true }
             guard elapsed < timeout else { return false }
             if let text = throttle.textIfDue(progress, at: elapsed) { console.printMessage(text) }
             try await Task.sleep(for: min(.milliseconds(200), timeout - elapsed))
@@ -76,7 +75,7 @@ private struct SyncWaiter {
             nonMembers = memberList.nonMembers.map(\.name)
         }
         for member in memberList.members {
-            let wasInSync = nodes.first { $0.name == member.name }?.isInSync ?? false
+            let wasInSync = nodes.first { $0.name == member.name }?.inSync ?? false
             let request = RepairRequest(startsRepair: !wasInSync)
             // A member is in sync if its data was last found fully replicated after the wait began.
             // It reports how long ago that was as of its reply, so taking the elapsed time before
@@ -90,21 +89,18 @@ private struct SyncWaiter {
                 if error.code == .permissionDenied || error.code == .unauthenticated { throw error }
             }
             let isProven = report?.maxTimeSinceReplicated.map { $0 < requestedAt } ?? false
-            states.append(
-                NodeSyncState(
-                    name: member.name, report: report,
-                    isInSync: isProven && report?.recovering == 0))
+            let inSync = isProven && report?.recovering == 0
+            let state = inSync ? "in sync" : report.map(Self.backlog) ?? "not responding"
+            states.append(NodeSyncState(name: member.name, inSync: inSync, state: state))
         }
         nodes = states
     }
 
     private var progress: String {
-        nodes.map { "\($0.name): \(state(of: $0))" }.joined(separator: "; ")
+        nodes.map { "\($0.name): \($0.state)" }.joined(separator: "; ")
     }
 
-    private func state(of node: NodeSyncState) -> String {
-        guard let report = node.report else { return "not responding" }
-        if node.isInSync { return "in sync" }
+    private static func backlog(in report: RepairReport) -> String {
         var parts: [String] = []
         if report.unreachable > 0 {
             parts.append("\(report.unreachable) partitions with an unreachable replica")
@@ -120,11 +116,7 @@ private struct SyncWaiter {
             let output = JSONWriter.line { json in
                 json.member("in_sync", isDone)
                 json.member("milliseconds", elapsed.wholeMilliseconds)
-                json.objects("nodes", of: nodes) { json, node in
-                    json.member("name", node.name)
-                    json.member("in_sync", node.isInSync)
-                    json.member("state", state(of: node))
-                }
+                json.member("nodes", encoding: nodes)
                 json.member("non_members", nonMembers ?? [])
             }
             console.output.write(output)

@@ -37,15 +37,16 @@ extension TopologyFormatter {
             "name", "state", "condition", "address", "zone", "council", "weight", "partitions",
             "share", "target", "share", "data",
         ]
-        let (current, target) = (rows.map(\.current).reduce(0, +), rows.map(\.target).reduce(0, +))
+        let current = rows.map(\.partitions).reduce(0, +)
+        let target = rows.map(\.targetPartitions).reduce(0, +)
         let cells = rows.map { row -> [String] in
             [
-                row.state.name, "\(row.member.state)", row.state.condition.rawValue,
-                "\(row.member.address)", row.member.zone.isEmpty ? "-" : row.member.zone,
-                row.isInCouncil ? "yes" : "no", "\(row.member.weight)", "\(row.current)",
-                Self.percent(row.current, of: current), "\(row.target)",
-                Self.percent(row.target, of: target),
-                row.state.dataBytes.map(ByteSizeFormat.approximate) ?? "-",
+                row.name, row.state, row.condition,
+                "\(row.address)", row.zone.isEmpty ? "-" : row.zone,
+                row.council ? "yes" : "no", "\(row.weight)", "\(row.partitions)",
+                Self.percent(row.partitions, of: current), "\(row.targetPartitions)",
+                Self.percent(row.targetPartitions, of: target),
+                row.dataBytes.map(ByteSizeFormat.approximate) ?? "-",
             ]
         }
         return layout.table(columns, cells, leftAligned: 6, split: 6)

@@ -11,7 +11,8 @@ extension Command {
                 + " release can read a data directory or a backup if it lists its formats."
         ]
     ) { invocation in
-        invocation.print(BuildReport.text, json: BuildReport.json)
+        let report = BuildReport()
+        invocation.print(report.text, json: JSONWriter.line(encoding: report))
         return .success
     }
 }
@@ -22,26 +23,21 @@ extension Command {
 func buildCommit() -> String
 
 /// The output of `version`.
-private enum BuildReport {
-    private static let protocols = ProtocolVersion.supported.map(Int.init)
+private struct BuildReport: Encodable {
+    let version = ServerVersion.version
+    let commit = buildCommit()
+    let protocolVersions = ProtocolVersion.supported.map(Int.init)
+    let diskFormats = FileFormats.disk
+    let backupFormats = FileFormats.backup
 
-    static var text: String {
+    var text: String {
         """
-        grepvine \(ServerVersion.version) (commit \(buildCommit()))
-        protocol versions: \(protocols.map(String.init).joined(separator: ", "))
-        disk formats: \(FileFormats.disk.joined(separator: ", "))
-        backup formats: \(FileFormats.backup.joined(separator: ", "))
+        grepvine \(version) (commit \(commit))
+        protocol versions: \(protocolVersions.map(String.init).joined(separator: ", "))
+        disk formats: \(diskFormats.joined(separator: ", "))
+        backup formats: \(backupFormats.joined(separator: ", "))
 
         """
     }
 
-    static var json: String {
-        JSONWriter.line { json in
-            json.member("version", ServerVersion.version)
-            json.member("commit", buildCommit())
-            json.array("protocol_versions") { for version in protocols { $0.value(version) } }
-            json.member("disk_formats", FileFormats.disk)
-            json.member("backup_formats", FileFormats.backup)
-        }
-    }
 }
