@@ -4,13 +4,16 @@ extension MsgpackReader {
     /// The limit on the values in a `Codable` message, which bounds the time to decode it. The
     /// status of 4,096 members fits.
     package static var maxDecodedValues: Int { 1 << 18 }
+    /// The lower limit for a request, which a node decodes on its event loop before it checks the
+    /// sender's permissions. A report with `JobError.maxDecodedCount` errors fits.
+    package static var maxRequestValues: Int { 1 << 14 }
 
     /// Reads what `MsgpackWriter.encode` wrote, and checks every `Validated` value in it.
-    package mutating func decode<Message: Decodable>(skipsUnknownFields: Bool = true)
-        throws(MsgpackError) -> Message
-    {
-        var budget = Self.maxDecodedValues
-        let decoder = try readDecoder(skipsUnknownFields, &budget)
+    package mutating func decode<Message: Decodable>(
+        limit: Int = maxDecodedValues, skipsUnknownFields: Bool = true
+    ) throws(MsgpackError) -> Message {
+        var count = 0
+        let decoder = try readDecoder(skipsUnknownFields, limit, &count)
         do {
             return try decoder.decode(Message.self)
         } catch {
@@ -19,11 +22,11 @@ extension MsgpackReader {
     }
 
     /// Reads one value with all its parts. `MsgpackValidator` has bounded the depth.
-    private mutating func readDecoder(_ skipsUnknownFields: Bool, _ budget: inout Int)
+    private mutating func readDecoder(_ skipsUnknownFields: Bool, _ limit: Int, _ count: inout Int)
         throws(MsgpackError) -> MsgpackDecoder
     {
-        guard budget > 0 else { throw .tooManyValues(limit: Self.maxDecodedValues) }
-        budget -= 1
+        guard count < limit else { throw .tooManyValues(limit: limit) }
+        count += 1
         var value = MsgpackDecoder.Value.null
         switch try nextKind() {
         case .null, nil: try readNil()
@@ -38,14 +41,14 @@ extension MsgpackReader {
         case .array:
             value = .list(
                 try readList { (reader) throws(MsgpackError) in
-                    try reader.readDecoder(skipsUnknownFields, &budget)
+                    try reader.readDecoder(skipsUnknownFields, limit, &count)
                 })
         case .map:
             var fields: [String: MsgpackDecoder] = [:]
             for _ in 0..<(try readMapCount()) {
                 let name = try readString()
                 guard fields[name] == nil else { throw .invalid("distinct field names") }
-                fields[name] = try readDecoder(skipsUnknownFields, &budget)
+                fields[name] = try readDecoder(skipsUnknownFields, limit, &count)
             }
             value = .fields(fields)
         }

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @Suite("Codable messages")
@@ -109,6 +110,26 @@ struct CodableMessageTests {
         #expect(throws: MsgpackError.tooManyValues(limit: limit)) {
             try decoded([Bool].self, bytes)
         }
+    }
+
+    @Test("a request may have fewer values than a response")
+    func requestSize() {
+        let names = [String](repeating: "", count: MsgpackReader.maxRequestValues)
+        for request in [Request.stopCheck(names), .access(.deleteUsers(names))] {
+            #expect(MessageKind.request.reencoded(request.encoded()) == nil)
+        }
+        #expect(MessageKind.response.reencoded(Response.stopCheck(reasons: names).encoded()) != nil)
+    }
+
+    @Test("the largest progress report and the status of 4,096 members fit", .long)
+    func largestMessages() {
+        var progress = JobProgress(counts: JobCounts())
+        progress.errors = Array(
+            repeating: JobError(code: "c", message: "m"), count: JobError.maxDecodedCount)
+        let report = JobRequest.report(JobLease(job: "j", part: 0, token: 1), progress, .checkpoint)
+        #expect(MessageKind.request.reencoded(Request.job(report).encoded()) != nil)
+        let members = Response.members(Array(repeating: MessageCorpus.statuses[0], count: 4096))
+        #expect(MessageKind.response.reencoded(members.encoded()) != nil)
     }
 
     @Test("sets and dictionaries are encoded in order")

@@ -144,6 +144,7 @@ extension Request {
         guard count >= opcode.elementCount else {
             throw .invalid("an array of at least \(opcode.elementCount) elements")
         }
+        let limit = MsgpackReader.maxRequestValues
         switch opcode {
         case .get:
             self = .get(
@@ -185,15 +186,15 @@ extension Request {
         case .settings: self = .settings
         case .flush: self = .flush
         case .condition: self = .health
-        case .keyring: self = .keyring(try reader.decode())
-        case .repair: self = .repair(try reader.decode())
-        case .chaos: self = .chaos(try reader.decode(skipsUnknownFields: false))
-        case .job: self = .job(try reader.decode(skipsUnknownFields: false))
-        case .topologyChange: self = .topologyChange(try reader.decode())
-        case .topologyReport: self = .topologyReport(after: try reader.decode())
+        case .keyring: self = .keyring(try reader.decode(limit: limit))
+        case .repair: self = .repair(try reader.decode(limit: limit))
+        case .chaos: self = .chaos(try reader.decode(limit: limit, skipsUnknownFields: false))
+        case .job: self = .job(try reader.decode(limit: limit, skipsUnknownFields: false))
+        case .topologyChange: self = .topologyChange(try reader.decode(limit: limit))
+        case .topologyReport: self = .topologyReport(after: try reader.decode(limit: limit))
         case .ingest: self = .ingest(try reader.readIngestBatch())
-        case .access: self = .access(try reader.decode())
-        case .stopCheck: self = .stopCheck(try reader.decode())
+        case .access: self = .access(try reader.decode(limit: limit))
+        case .stopCheck: self = .stopCheck(try reader.decode(limit: limit))
         }
         for _ in opcode.elementCount..<count { try reader.skip() }
     }
