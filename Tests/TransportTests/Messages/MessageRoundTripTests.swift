@@ -38,6 +38,14 @@ struct MessageRoundTripTests {
         #expect(decoded == response)
     }
 
+    @Test("the error of an atomic command keeps its code", arguments: UInt8(0)...5)
+    func errorCode(number: UInt8) throws {
+        let code = try #require(CommandReply.ErrorCode(rawValue: number))
+        let response = Response.atomic(
+            .array([.error("ERR no", code), .ok]), MessageCorpus.version)
+        #expect(try response.encoded().withUnsafeBytes { try Response(decoding: $0) } == response)
+    }
+
     @Test("every response round-trips", arguments: MessageCorpus.responses.indices)
     func response(_ index: Int) throws {
         let response = MessageCorpus.responses[index]
