@@ -94,7 +94,7 @@ private struct MsgpackDecoder: Decoder, SingleValueDecodingContainer {
         case (is Duration.Type, .integer(let number)):
             Int64(exactly: number).map { Duration.microseconds($0) }
         case (let type as any BinaryInteger.Type, .integer(let number)): type.init(exactly: number)
-        case (let type as any StoredCodec.Type, .bytes(let bytes)):
+        case (let type as any MsgpackMessage.Type, .bytes(let bytes)):
             try bytes.withUnsafeBytes { try type.init(decoding: $0) }
         // The `init(from:)` of a scalar would call `decode` again, without end.
         case (is String.Type, _), (is Bool.Type, _), (is any Numeric.Type, _): nil

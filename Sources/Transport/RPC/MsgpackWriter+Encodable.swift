@@ -18,7 +18,7 @@ extension MsgpackWriter {
         case let number as any SignedInteger: write(Int64(number))
         // The cast alone would succeed for every empty array.
         case let bytes as [UInt8] where type(of: value) == [UInt8].self: write(binary: bytes)
-        case let stored as any StoredCodec: write(binary: stored.encoded())
+        case let stored as any MsgpackMessage: write(binary: stored.encoded())
         default: encodeParts(of: value)
         }
     }
@@ -38,10 +38,4 @@ extension MsgpackWriter {
             }
         }
     }
-}
-
-/// The hand-written encoding of a `StoredFormat`.
-protocol StoredCodec: StoredFormat {
-    func encoded() -> [UInt8]
-    init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError)
 }

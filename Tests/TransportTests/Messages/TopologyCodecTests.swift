@@ -76,13 +76,13 @@ struct TopologyCodecTests {
 
     private static func encode(_ topology: Topology) -> [UInt8] {
         var writer = MsgpackWriter()
-        writer.write(topology)
+        topology.write(to: &writer)
         return writer.bytes
     }
 
     private static func decode(_ bytes: [UInt8]) throws -> Topology {
         var reader = try MsgpackReader(bytes)
-        let topology = try reader.readTopology()
+        let topology = try Topology.read(from: &reader)
         try reader.finish()
         return topology
     }

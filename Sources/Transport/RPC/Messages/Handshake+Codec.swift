@@ -1,8 +1,7 @@
 import GrepvineDistCore
 
-extension HandshakeHello {
-    package func encoded() -> [UInt8] {
-        var writer = MsgpackWriter()
+extension HandshakeHello: MsgpackMessage {
+    package func write(to writer: inout MsgpackWriter) {
         writer.writeArray(count: address != nil ? 10 : credentials != nil ? 9 : 8)
         writer.write(UInt64(protocols.lowerBound))
         writer.write(UInt64(protocols.upperBound))
@@ -20,40 +19,36 @@ extension HandshakeHello {
             writer.writeNil()
         }
         if let address { writer.write(address) }
-        return writer.bytes
     }
 
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            let count = try reader.readArrayCount(upTo: 10)
-            guard count >= 8 else { throw .invalid("a hello with at least 8 fields") }
-            let lowest = try reader.readUInt16()
-            let highest = try reader.readUInt16()
-            guard lowest <= highest else { throw .invalid("a range of protocol versions") }
-            guard let role = Role(rawValue: try reader.readUInt8()) else {
-                throw .invalid("a client or node role")
-            }
-            var hello = HandshakeHello(
-                protocols: lowest...highest, role: role, cluster: try reader.readString(),
-                clusterID: try reader.readOptionalNodeID(),
-                node: try reader.readOptionalNodeID(), bootEpoch: try reader.readUInt(),
-                name: try reader.readString())
-            if count > 8, try !reader.readNilIfPresent() {
-                try reader.enterArray(2)
-                let user = try reader.readNilIfPresent() ? nil : try reader.readString()
-                hello.credentials = Credentials(user: user, secret: try reader.readBytes())
-            }
-            if count > 9, try !reader.readNilIfPresent() {
-                hello.address = try reader.readAddress()
-            }
-            return hello
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
+        let count = try reader.readArrayCount(upTo: 10)
+        guard count >= 8 else { throw .invalid("a hello with at least 8 fields") }
+        let lowest = try reader.readUInt16()
+        let highest = try reader.readUInt16()
+        guard lowest <= highest else { throw .invalid("a range of protocol versions") }
+        guard let role = Role(rawValue: try reader.readUInt8()) else {
+            throw .invalid("a client or node role")
         }
+        var hello = HandshakeHello(
+            protocols: lowest...highest, role: role, cluster: try reader.readString(),
+            clusterID: try reader.readOptionalNodeID(),
+            node: try reader.readOptionalNodeID(), bootEpoch: try reader.readUInt(),
+            name: try reader.readString())
+        if count > 8, try !reader.readNilIfPresent() {
+            try reader.enterArray(2)
+            let user = try reader.readNilIfPresent() ? nil : try reader.readString()
+            hello.credentials = Credentials(user: user, secret: try reader.readBytes())
+        }
+        if count > 9, try !reader.readNilIfPresent() {
+            hello.address = try reader.readAddress()
+        }
+        return hello
     }
 }
 
-extension HandshakeWelcome {
-    package func encoded() -> [UInt8] {
-        var writer = MsgpackWriter()
+extension HandshakeWelcome: MsgpackMessage {
+    package func write(to writer: inout MsgpackWriter) {
         writer.writeArray(count: 7)
         writer.write(UInt64(protocolVersion))
         writer.write(cluster)
@@ -62,32 +57,25 @@ extension HandshakeWelcome {
         writer.write(name)
         writer.write(epoch)
         writer.write(keepsAllInMemory)
-        return writer.bytes
     }
 
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            try reader.enterArray(7)
-            var welcome = HandshakeWelcome(
-                protocolVersion: try reader.readUInt16(), cluster: try reader.readString(),
-                clusterID: try reader.readOptionalNodeID(), node: try reader.readNodeID(),
-                name: try reader.readString(), epoch: try reader.readUInt())
-            welcome.keepsAllInMemory = try reader.readBool()
-            return welcome
-        }
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
+        try reader.enterArray(7)
+        var welcome = HandshakeWelcome(
+            protocolVersion: try reader.readUInt16(), cluster: try reader.readString(),
+            clusterID: try reader.readOptionalNodeID(), node: try reader.readNodeID(),
+            name: try reader.readString(), epoch: try reader.readUInt())
+        welcome.keepsAllInMemory = try reader.readBool()
+        return welcome
     }
 }
 
-extension HandshakeRejection {
-    package func encoded() -> [UInt8] {
-        var writer = MsgpackWriter()
+extension HandshakeRejection: MsgpackMessage {
+    package func write(to writer: inout MsgpackWriter) {
         writer.write(failure)
-        return writer.bytes
     }
 
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            HandshakeRejection(try reader.readFailure())
-        }
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
+        HandshakeRejection(try reader.readFailure())
     }
 }

@@ -1,35 +1,111 @@
 package import GrepvineDistCore
 
 /// The encoding of a job, in its system record and in responses.
-extension Job: StoredCodec {
-    package func encoded() -> [UInt8] {
-        var writer = MsgpackWriter()
-        writer.write(self)
-        return writer.bytes
+extension Job: MsgpackMessage {
+    package func write(to writer: inout MsgpackWriter) {
+        writer.writeArray(count: 12)
+        writer.write(id)
+        specification.write(to: &writer)
+        writer.write(owner.name)
+        writer.write(optional: owner.generation)
+        writer.write(owner.epoch)
+        writer.write(jobScope: owner.searchScope)
+        writer.write(jobScope: owner.writeScope)
+        writer.write(createdAt)
+        writer.write(updatedAt)
+        writer.write(state.rawValue)
+        writer.writeArray(count: parts.count)
+        for part in parts { writer.write(part) }
+        writer.write(errors)
     }
 
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in try reader.readJob() }
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Job {
+        try reader.enterArray(exactly: 12)
+        let (id, specification) = (
+            try reader.readString(), try JobSpecification.read(from: &reader)
+        )
+        var owner = JobOwner(
+            name: try reader.readString(), generation: try reader.readOptionalUInt())
+        owner.epoch = try reader.readUInt()
+        (owner.searchScope, owner.writeScope) = (
+            try reader.readJobScope(), try reader.readJobScope()
+        )
+        let (createdAt, updatedAt) = (try reader.readTime(), try reader.readTime())
+        guard let state = Job.State(rawValue: try reader.readString()) else {
+            throw .invalid("the state of a job")
+        }
+        let parts = try reader.readList { (reader) throws(MsgpackError) in try reader.readJobPart()
+        }
+        guard parts.map(\.range) == specification.ranges else {
+            throw .invalid("the parts of the job's work")
+        }
+        return Job(
+            id: id, specification, owner: owner, createdAt: createdAt, updatedAt: updatedAt,
+            state: state, parts: parts, errors: try reader.readJobErrors())
     }
 }
 
-extension JobSpecification: StoredCodec {
-    package func encoded() -> [UInt8] {
-        var writer = MsgpackWriter()
-        writer.write(self)
-        return writer.bytes
+extension JobSpecification: MsgpackMessage {
+    package func write(to writer: inout MsgpackWriter) {
+        switch self {
+        case .compact(let nodes):
+            writer.writeArray(count: 2)
+            writer.write(4)
+            writer.writeArray(count: nodes.count)
+            for node in nodes { writer.write(node) }
+        case .grep(let job):
+            writer.writeArray(count: 5)
+            writer.write(job.isRedacted ? 3 : 1)
+            writer.write(job.query)
+            if case .expire(let ttl) = job.action {
+                writer.write(ttl.wholeMilliseconds)
+            } else {
+                writer.writeNil()
+            }
+            writer.write(optional: job.cutoff?.rawValue)
+            writer.write(optional: job.expectedCount)
+        case .importFile(let job):
+            writer.writeArray(count: 5)
+            writer.write(2)
+            writer.write(job.name)
+            writer.write(count: job.size)
+            writer.write(job.fingerprint)
+            writer.write(count: job.partSize)
+        }
     }
 
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            try reader.readJobSpecification()
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError)
+        -> JobSpecification
+    {
+        let (count, kind) = (try reader.readArrayCount(), try reader.readUInt())
+        switch (kind, count) {
+        case (1, 5), (3, 5):
+            // An unknown field may narrow the query, so without it the job could delete other keys.
+            let query = try reader.readGrepQuery(skipsUnknownFields: false)
+            let action: GrepJob.Action =
+                try reader.readNilIfPresent()
+                ? .delete : .expire(.milliseconds(try reader.readInt()))
+            var job = GrepJob(
+                query, action, cutoff: try reader.readOptionalUInt().map(HybridTimestamp.init),
+                expectedCount: try reader.readOptionalCount())
+            job.isRedacted = kind == 3
+            return .grep(job)
+        case (2, 5):
+            return .importFile(
+                ImportJob(
+                    name: try reader.readString(), size: try reader.readCount(),
+                    fingerprint: try reader.readString(),
+                    partSize: try reader.readCount()))
+        case (4, 2):
+            return .compact(
+                try reader.readList { (reader) throws(MsgpackError) in try reader.readNodeID() })
+        default: throw .invalid("the kind of a job")
         }
     }
 }
 
-extension JobIndex {
-    package func encoded() -> [UInt8] {
-        var writer = MsgpackWriter()
+extension JobIndex: MsgpackMessage {
+    package func write(to writer: inout MsgpackWriter) {
         writer.writeArray(count: entries.count)
         for entry in entries {
             writer.writeArray(count: 4)
@@ -38,68 +114,20 @@ extension JobIndex {
             writer.write(entry.time)
             writer.write(entry.isFinished)
         }
-        return writer.bytes
     }
 
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        let entries = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            try reader.readList { (reader) throws(MsgpackError) in
-                try reader.enterArray(exactly: 4)
-                return Entry(
-                    id: try reader.readString(), owner: try reader.readString(),
-                    time: try reader.readTime(), isFinished: try reader.readBool())
-            }
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
+        let entries = try reader.readList { (reader) throws(MsgpackError) in
+            try reader.enterArray(exactly: 4)
+            return Entry(
+                id: try reader.readString(), owner: try reader.readString(),
+                time: try reader.readTime(), isFinished: try reader.readBool())
         }
-        self.init(entries: entries)
+        return JobIndex(entries: entries)
     }
 }
 
 extension MsgpackWriter {
-    mutating func write(_ job: Job) {
-        writeArray(count: 12)
-        write(job.id)
-        write(job.specification)
-        write(job.owner.name)
-        write(optional: job.owner.generation)
-        write(job.owner.epoch)
-        write(jobScope: job.owner.searchScope)
-        write(jobScope: job.owner.writeScope)
-        write(job.createdAt)
-        write(job.updatedAt)
-        write(job.state.rawValue)
-        writeArray(count: job.parts.count)
-        for part in job.parts { write(part) }
-        write(job.errors)
-    }
-
-    mutating func write(_ specification: JobSpecification) {
-        switch specification {
-        case .compact(let nodes):
-            writeArray(count: 2)
-            write(4)
-            writeArray(count: nodes.count)
-            for node in nodes { write(node) }
-        case .grep(let job):
-            writeArray(count: 5)
-            write(job.isRedacted ? 3 : 1)
-            write(job.query)
-            if case .expire(let ttl) = job.action {
-                write(ttl.wholeMilliseconds)
-            } else {
-                writeNil()
-            }
-            write(optional: job.cutoff?.rawValue)
-            write(optional: job.expectedCount)
-        case .importFile(let job):
-            writeArray(count: 5)
-            write(2)
-            write(job.name)
-            write(count: job.size)
-            write(job.fingerprint)
-            write(count: job.partSize)
-        }
-    }
-
     private mutating func write(_ counts: JobCounts) {
         writeArray(count: 6)
         for count in [
@@ -110,7 +138,7 @@ extension MsgpackWriter {
         }
     }
 
-    private mutating func write(_ errors: [JobError]) {
+    fileprivate mutating func write(_ errors: [JobError]) {
         writeArray(count: errors.count)
         for error in errors {
             writeArray(count: 4)
@@ -123,7 +151,7 @@ extension MsgpackWriter {
         if let number { write(number) } else { writeNil() }
     }
 
-    private mutating func write(_ part: JobPart) {
+    fileprivate mutating func write(_ part: JobPart) {
         writeArray(count: 10)
         for count in [part.range.lowerBound, part.range.count, part.cursor] { write(count: count) }
         write(UInt64(part.state.rawValue))
@@ -135,7 +163,7 @@ extension MsgpackWriter {
         write(part.counts)
     }
 
-    private mutating func write(jobScope scope: KeyScope?) {
+    fileprivate mutating func write(jobScope scope: KeyScope?) {
         guard let scope else { return writeNil() }
         writeArray(count: scope.entries.count)
         for entry in scope.entries {
@@ -147,50 +175,6 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    mutating func readJob() throws(MsgpackError) -> Job {
-        try enterArray(exactly: 12)
-        let (id, specification) = (try readString(), try readJobSpecification())
-        var owner = JobOwner(name: try readString(), generation: try readOptionalUInt())
-        owner.epoch = try readUInt()
-        (owner.searchScope, owner.writeScope) = (try readJobScope(), try readJobScope())
-        let (createdAt, updatedAt) = (try readTime(), try readTime())
-        guard let state = Job.State(rawValue: try readString()) else {
-            throw .invalid("the state of a job")
-        }
-        let parts = try readList { (reader) throws(MsgpackError) in try reader.readJobPart() }
-        guard parts.map(\.range) == specification.ranges else {
-            throw .invalid("the parts of the job's work")
-        }
-        return Job(
-            id: id, specification, owner: owner, createdAt: createdAt, updatedAt: updatedAt,
-            state: state, parts: parts, errors: try readJobErrors())
-    }
-
-    mutating func readJobSpecification() throws(MsgpackError) -> JobSpecification {
-        let (count, kind) = (try readArrayCount(), try readUInt())
-        switch (kind, count) {
-        case (1, 5), (3, 5):
-            // An unknown field may narrow the query, so without it the job could delete other keys.
-            let query = try readGrepQuery(skipsUnknownFields: false)
-            let action: GrepJob.Action =
-                try readNilIfPresent() ? .delete : .expire(.milliseconds(try readInt()))
-            var job = GrepJob(
-                query, action, cutoff: try readOptionalUInt().map(HybridTimestamp.init),
-                expectedCount: try readOptionalCount())
-            job.isRedacted = kind == 3
-            return .grep(job)
-        case (2, 5):
-            return .importFile(
-                ImportJob(
-                    name: try readString(), size: try readCount(), fingerprint: try readString(),
-                    partSize: try readCount()))
-        case (4, 2):
-            return .compact(
-                try readList { (reader) throws(MsgpackError) in try reader.readNodeID() })
-        default: throw .invalid("the kind of a job")
-        }
-    }
-
     private mutating func readJobCounts() throws(MsgpackError) -> JobCounts {
         // The jobs in a data directory of 0.1.0 lack the last count.
         let length = try readArrayCount()
@@ -201,7 +185,7 @@ extension MsgpackReader {
             untested: length == 6 ? try readCount() : 0)
     }
 
-    private mutating func readJobErrors() throws(MsgpackError) -> [JobError] {
+    fileprivate mutating func readJobErrors() throws(MsgpackError) -> [JobError] {
         let errors = try readList { (reader) throws(MsgpackError) in
             try reader.enterArray(exactly: 4)
             return JobError(
@@ -222,7 +206,7 @@ extension MsgpackReader {
         WallTime(milliseconds: try readInt())
     }
 
-    private mutating func readJobPart() throws(MsgpackError) -> JobPart {
+    fileprivate mutating func readJobPart() throws(MsgpackError) -> JobPart {
         try enterArray(exactly: 10)
         let start = try readCount()
         var part = JobPart(range: start..<start + (try readCount()))
@@ -237,7 +221,7 @@ extension MsgpackReader {
         return part
     }
 
-    private mutating func readJobScope() throws(MsgpackError) -> KeyScope? {
+    fileprivate mutating func readJobScope() throws(MsgpackError) -> KeyScope? {
         if try readNilIfPresent() { return nil }
         return KeyScope(
             try readList { (reader) throws(MsgpackError) in

@@ -65,7 +65,7 @@ extension Response {
         case .statistics(let statistics): writer.write(.statistics, statistics)
         case .topology(let topology):
             writer.begin(.topology)
-            writer.write(topology)
+            topology.write(to: &writer)
         case .members(let members): writer.write(.members, members)
         case .prefixRule(let rule): writer.write(.prefixRule, rule)
         case .explanation(let explanation): writer.write(.explanation, explanation)
@@ -111,7 +111,7 @@ extension Response {
         case .hits: self = .hits(try reader.readGrepBatch())
         case .changes: self = .changes(try reader.readChangeBatch())
         case .statistics: self = .statistics(try reader.decode())
-        case .topology: self = .topology(try reader.readTopology())
+        case .topology: self = .topology(try Topology.read(from: &reader))
         case .members: self = .members(try reader.decode())
         case .prefixRule: self = .prefixRule(try reader.decode())
         case .explanation: self = .explanation(try reader.decode())

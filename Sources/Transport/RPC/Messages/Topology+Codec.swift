@@ -1,35 +1,49 @@
 package import GrepvineDistCore
 
-extension Topology: StoredCodec {
-    func encoded() -> [UInt8] {
-        var writer = MsgpackWriter()
-        writer.write(self)
-        return writer.bytes
+extension Topology: MsgpackMessage {
+    package func write(to writer: inout MsgpackWriter) {
+        writer.writeArray(count: 10)
+        writer.write(cluster)
+        writer.write(clusterID)
+        writer.write(epoch)
+        writer.write(count: replicas)
+        writer.writeArray(count: members.count)
+        for member in members { writer.write(member) }
+        writer.write(binary: PackedUInt16.encode(owners.indexes))
+        writer.write(binary: PackedUInt16.encode(owners.lengths))
+        writer.writeArray(count: members.count)
+        for member in members { writer.write(member.process) }
+        writer.write(rebalance)
+        writer.write(settings)
     }
 
-    init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in try reader.readTopology()
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Topology {
+        try reader.enterArray(exactly: 10)
+        let (cluster, clusterID) = (try reader.readString(), try reader.readNodeID())
+        let (epoch, replicas) = (try reader.readUInt(), try reader.readCount())
+        var members = try reader.readList { (reader) throws(MsgpackError) in try reader.readMember()
         }
+        let indexes = try reader.readPackedNumbers()
+        let owners = OwnerTable(indexes: indexes, lengths: try reader.readPackedNumbers())
+        try reader.enterArray(exactly: members.count)
+        for index in members.indices { members[index].process = try reader.readString() }
+        let (rebalance, settings) = (
+            try reader.readRebalanceState(), try reader.readClusterSettings()
+        )
+        // Each of these is incremented later.
+        let counters: [UInt64] = [epoch, settings.version] + members.map(\.bootEpoch)
+        guard counters.allSatisfy({ $0 <= Int64.max }) else { throw .invalid("63-bit epochs") }
+        let topology = owners.flatMap {
+            Topology(
+                cluster: cluster, clusterID: clusterID, epoch: epoch, replicas: replicas,
+                members: members, owners: $0, rebalance: rebalance, settings: settings)
+        }
+        guard let topology else { throw .invalid("a consistent topology") }
+        return topology
     }
 }
 
 extension MsgpackWriter {
-    package mutating func write(_ topology: Topology) {
-        writeArray(count: 10)
-        write(topology.cluster)
-        write(topology.clusterID)
-        write(topology.epoch)
-        write(count: topology.replicas)
-        writeArray(count: topology.members.count)
-        for member in topology.members { write(member) }
-        write(binary: PackedUInt16.encode(topology.owners.indexes))
-        write(binary: PackedUInt16.encode(topology.owners.lengths))
-        writeArray(count: topology.members.count)
-        for member in topology.members { write(member.process) }
-        write(topology.rebalance)
-        write(topology.settings)
-    }
-
     package mutating func write(_ member: Member) {
         writeArray(count: 10)
         write(member.id)
@@ -46,28 +60,6 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    package mutating func readTopology() throws(MsgpackError) -> Topology {
-        try enterArray(exactly: 10)
-        let (cluster, clusterID) = (try readString(), try readNodeID())
-        let (epoch, replicas) = (try readUInt(), try readCount())
-        var members = try readList { (reader) throws(MsgpackError) in try reader.readMember() }
-        let indexes = try readPackedNumbers()
-        let owners = OwnerTable(indexes: indexes, lengths: try readPackedNumbers())
-        try enterArray(exactly: members.count)
-        for index in members.indices { members[index].process = try readString() }
-        let (rebalance, settings) = (try readRebalanceState(), try readClusterSettings())
-        // Each of these is incremented later.
-        let counters: [UInt64] = [epoch, settings.version] + members.map(\.bootEpoch)
-        guard counters.allSatisfy({ $0 <= Int64.max }) else { throw .invalid("63-bit epochs") }
-        let topology = owners.flatMap {
-            Topology(
-                cluster: cluster, clusterID: clusterID, epoch: epoch, replicas: replicas,
-                members: members, owners: $0, rebalance: rebalance, settings: settings)
-        }
-        guard let topology else { throw .invalid("a consistent topology") }
-        return topology
-    }
-
     package mutating func readMember() throws(MsgpackError) -> Member {
         try enterArray(exactly: 10)
         return Member(
