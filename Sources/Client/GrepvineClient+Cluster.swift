@@ -8,7 +8,9 @@ extension Client {
     package func topology(of address: Address? = nil, timeout: Duration? = nil)
         async throws(Failure) -> Topology
     {
-        try await send(.topology, at: address, timeout: timeout)
+        try await send(.topology, at: address, timeout: timeout) {
+            if case .topology(let topology) = $0 { topology } else { nil }
+        }
     }
 
     /// Changes the cluster's members or settings through the node at `address`, or any node if it
@@ -16,7 +18,9 @@ extension Client {
     package func change(
         topology change: TopologyChange, at address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> Topology {
-        try await send(.topologyChange(change), at: address, timeout: timeout)
+        try await send(.topologyChange(change), at: address, timeout: timeout) {
+            if case .topology(let topology) = $0 { topology } else { nil }
+        }
     }
 
     /// Returns a node's view of the members and the rebalance in progress. With a change, returns
@@ -24,19 +28,23 @@ extension Client {
     package func topologyReport(
         after change: TopologyChange? = nil, of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> TopologyReport {
-        try await send(.topologyReport(after: change), at: address, timeout: timeout)
+        try await send(.topologyReport(after: change), at: address, timeout: timeout) {
+            if case .topologyReport(let report) = $0 { report } else { nil }
+        }
     }
 
     /// Returns the reasons why the named members must not be stopped now; none if it is safe.
-    package func reasonsNotToStop(
-        _ names: [String], of address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> [String] {
-        try await send(.stopCheck(names), at: address, timeout: timeout)
+    package func reasonsNotToStop(_ names: [String]) async throws(Failure) -> [String] {
+        try await send(.stopCheck(names)) {
+            if case .stopCheck(let reasons) = $0 { reasons } else { nil }
+        }
     }
 
     /// Lists or changes the cluster's users and tokens through any node.
     package func access(_ request: AccessRequest) async throws(Failure) -> AccessReport {
-        try await send(.access(request), at: nil, timeout: nil)
+        try await send(.access(request)) {
+            if case .access(let report) = $0 { report } else { nil }
+        }
     }
 
     /// Returns the cluster's members as one node sees them. Membership spreads by gossip, so nodes
@@ -50,30 +58,32 @@ extension Client {
     public func members(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil
     ) async throws -> [GrepvineMember] {
-        try await observe(.members) {
-            try await send(.members, of: PendingCall.Target(address), timeout: timeout)
+        let request = TypedRequest<[MemberStatus]>(.members) {
+            if case .members(let members) = $0 { members } else { nil }
+        }
+        return try await observe(.members) {
+            try await send(request, of: PendingCall.Target(address), timeout: timeout)
         }
     }
 
-    /// Returns the placement of a key and how a node would serve it. Queries the node at `address`,
-    /// or an owner of the key if it is nil.
-    package func explain(
-        _ key: Key, at address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> KeyPlacement {
+    /// Returns the placement of a key and how one of its owners would serve it.
+    package func explain(_ key: Key) async throws(Failure) -> KeyPlacement {
         try validate(key)
-        let target = address.map(PendingCall.Target.node) ?? .owner(Partition(of: key))
+        let request = TypedRequest<KeyPlacement>(.explain(key)) {
+            if case .explanation(let placement) = $0 { placement } else { nil }
+        }
         return try await Failure.catching {
-            try await send(.placement(of: key), of: target, timeout: timeout)
+            try await send(request, of: .owner(Partition(of: key)), timeout: nil)
         }
     }
 
     /// Returns the number and size of the keys with a prefix. The result says whether it is
     /// complete.
-    package func statistics(
-        _ query: StatisticsQuery, timeout: Duration? = nil
-    ) async throws(Failure) -> PrefixStatistics {
+    package func statistics(_ query: StatisticsQuery) async throws(Failure) -> PrefixStatistics {
         try Key.checkPrefix(query.prefix)
-        return try await send(.statistics(query), at: nil, timeout: timeout)
+        return try await Failure.catching {
+            try await send(.statistics(query), of: PendingCall.Target(nil), timeout: nil)
+        }
     }
 
     /// Returns the cluster's hottest keys, largest keys and largest prefixes.
@@ -103,15 +113,16 @@ extension Client {
     package func settings(
         of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> [SettingReport] {
-        try await send(.settings, at: address, timeout: timeout)
+        try await send(.settings, at: address, timeout: timeout) {
+            if case .settings(let settings) = $0 { settings } else { nil }
+        }
     }
 
-    /// Lists the gossip encryption keys of every node, as collected by the node at `address`, or by
-    /// any node if it is nil.
-    package func keyring(
-        of address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> KeyringReport {
-        try await send(.keyring(.list), at: address, timeout: timeout)
+    /// Sends a request to any node, and returns the gossip encryption keys of every node.
+    package func keyring(_ request: KeyringRequest = .list) async throws(Failure) -> KeyringReport {
+        try await send(.keyring(request)) {
+            if case .keyring(let report) = $0 { report } else { nil }
+        }
     }
 
     /// Returns a node's anti-entropy status and, if `request` says so, starts a repair. Queries the
@@ -120,22 +131,24 @@ extension Client {
         _ request: RepairRequest = RepairRequest(), of address: Address? = nil,
         timeout: Duration? = nil
     ) async throws(Failure) -> RepairReport {
-        try await send(.repair(request), at: address, timeout: timeout)
+        try await send(.repair(request), at: address, timeout: timeout) {
+            if case .repair(let report) = $0 { report } else { nil }
+        }
     }
 
     /// Returns the health of the node at `address`, or of any node if it is nil.
     package func health(
         of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> NodeHealth {
-        try await send(.health, at: address, timeout: timeout)
+        try await send(.health, at: address, timeout: timeout) {
+            if case .health(let health) = $0 { health } else { nil }
+        }
     }
 
-    /// Sets or shows the faults injected into a node's peer traffic. Queries the node at `address`,
-    /// or any node if it is nil. The node must run with `--enable-chaos`.
-    package func chaos(
-        _ request: ChaosRequest = .show, of address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> ChaosReport {
-        try await send(.chaos(request), at: address, timeout: timeout)
+    /// Sets or shows the faults injected into the peer traffic of the node that is the client's
+    /// proxy. The node must run with `--enable-chaos`.
+    package func chaos(_ request: ChaosRequest) async throws(Failure) -> ChaosReport {
+        try await send(.chaos(request)) { if case .chaos(let report) = $0 { report } else { nil } }
     }
 
     /// Changes the gossip keyring of the whole cluster.
@@ -147,13 +160,13 @@ extension Client {
     ///   - cluster: The cluster name. The request is valid only for that cluster.
     package func change(
         keyring change: KeyringChange, adding newKey: SecretKey? = nil, with currentKey: SecretKey,
-        cluster: String, of address: Address? = nil, timeout: Duration? = nil
+        cluster: String
     ) async throws(Failure) -> KeyringReport {
         let envelope = KeyringEnvelope.encrypt(
             KeyringChangePayload(change, adding: newKey).encoded, .change, cluster: cluster,
             key: currentKey,
             cipher: AuthenticatedCipher(currentKey), nonce: KeyringEnvelope.randomNonce())
-        return try await send(.keyring(.change(envelope)), at: address, timeout: timeout)
+        return try await keyring(.change(envelope))
     }
 }
 

@@ -7,6 +7,8 @@ extension Client {
     package func ingest(
         _ batch: IngestBatch, at address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> IngestResult {
-        try await send(.ingest(batch), at: address, timeout: timeout)
+        try await send(.ingest(batch), at: address, timeout: timeout) {
+            if case .ingested(let result) = $0 { result } else { nil }
+        }
     }
 }

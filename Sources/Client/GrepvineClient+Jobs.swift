@@ -4,7 +4,7 @@ package import GrepvineDistCore
 extension Client {
     /// Sends a request about jobs to any node.
     package func jobs(_ request: JobRequest) async throws(Failure) -> JobReport {
-        try await send(.job(request), at: nil, timeout: nil)
+        try await send(.job(request)) { if case .job(let report) = $0 { report } else { nil } }
     }
 
     /// Sends a request that names one job. Returns the job as it is afterwards, and the lease that

@@ -117,12 +117,14 @@ public func withClient<Value>(
 
 extension Client {
     /// Sends a request to the node at `address`, or to any node if it is nil, and returns the
-    /// result. For the command line, so cancellation is a failure with the code `cancelled`.
-    func send<Output>(
-        _ typedRequest: TypedRequest<Output>, at address: Address?, timeout: Duration?
+    /// result that `extract` finds in the response. For the command line, so cancellation is a
+    /// failure with the code `cancelled`.
+    func send<Output: Sendable>(
+        _ request: Request, at address: Address? = nil, timeout: Duration? = nil,
+        _ extract: @escaping @Sendable (Response) -> Output?
     ) async throws(Failure) -> Output {
         try await Failure.catching {
-            try await send(typedRequest, of: PendingCall.Target(address), timeout: timeout)
+            try await send(TypedRequest(request, extract), of: .init(address), timeout: timeout)
         }
     }
 

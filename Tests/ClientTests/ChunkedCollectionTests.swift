@@ -24,11 +24,11 @@ struct ChunkedCollectionTests {
     private func run(
         _ command: AtomicCommand, on key: Key, _ client: Client
     ) async throws -> CommandReply {
-        try await client.send(.outcome(of: command, on: key), at: nil, timeout: nil).reply
+        try await client.send(.outcome(of: command, on: key), of: .init(nil), timeout: nil).reply
     }
 
     private func root(of key: Key, _ client: Client) async throws -> Entry {
-        try #require(try await client.send(.entry(of: key, nil), at: nil, timeout: nil))
+        try #require(try await client.send(.entry(of: key, nil), of: .init(nil), timeout: nil))
     }
 
     /// Adds all elements with one of Redis's commands.

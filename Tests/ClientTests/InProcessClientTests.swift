@@ -45,7 +45,8 @@ struct InProcessClientTests {
                 }
                 try await group.waitForAll()
             }
-            let reply = try await client.send(.entry(of: "big1", .all), at: nil, timeout: nil)
+            let reply = try await client.send(
+                .entry(of: "big1", .all), of: .init(nil), timeout: nil)
             #expect(reply?.value == large)
             #expect(try await client.increment("count") == 1)
             try await client.set("text", "a needle")

@@ -6,7 +6,7 @@ struct TypedRequest<Output: Sendable>: Sendable {
     /// Extracts the result, or returns nil if the response is of another kind.
     private let extract: @Sendable (Response) -> Output?
 
-    private init(_ request: Request, _ extract: @escaping @Sendable (Response) -> Output?) {
+    init(_ request: Request, _ extract: @escaping @Sendable (Response) -> Output?) {
         self.request = request
         self.extract = extract
     }
@@ -54,99 +54,11 @@ extension Failure {
         .badResponse, "the node's response does not match the request")
 }
 
-extension TypedRequest<Topology> {
-    static var topology: Self {
-        Self(.topology) { if case .topology(let topology) = $0 { topology } else { nil } }
-    }
-
-    static func topologyChange(_ change: TopologyChange) -> Self {
-        Self(.topologyChange(change)) {
-            if case .topology(let topology) = $0 { topology } else { nil }
-        }
-    }
-}
-
-extension TypedRequest<TopologyReport> {
-    static func topologyReport(after change: TopologyChange?) -> Self {
-        Self(.topologyReport(after: change)) {
-            if case .topologyReport(let report) = $0 { report } else { nil }
-        }
-    }
-}
-
-extension TypedRequest<[String]> {
-    static func stopCheck(_ names: [String]) -> Self {
-        Self(.stopCheck(names)) { if case .stopCheck(let reasons) = $0 { reasons } else { nil } }
-    }
-}
-
-extension TypedRequest<[MemberStatus]> {
-    static var members: Self {
-        Self(.members) { if case .members(let members) = $0 { members } else { nil } }
-    }
-}
-
-extension TypedRequest<KeyPlacement> {
-    static func placement(of key: Key) -> Self {
-        Self(.explain(key)) {
-            if case .explanation(let placement) = $0 { placement } else { nil }
-        }
-    }
-}
-
 extension TypedRequest<PrefixStatistics> {
     static func statistics(_ query: StatisticsQuery) -> Self {
         Self(.statistics(query)) {
             if case .statistics(let statistics) = $0 { statistics } else { nil }
         }
-    }
-}
-
-extension TypedRequest<[SettingReport]> {
-    static var settings: Self {
-        Self(.settings) { if case .settings(let settings) = $0 { settings } else { nil } }
-    }
-}
-
-extension TypedRequest<KeyringReport> {
-    static func keyring(_ request: KeyringRequest) -> Self {
-        Self(.keyring(request)) { if case .keyring(let report) = $0 { report } else { nil } }
-    }
-}
-
-extension TypedRequest<RepairReport> {
-    static func repair(_ request: RepairRequest) -> Self {
-        Self(.repair(request)) { if case .repair(let report) = $0 { report } else { nil } }
-    }
-}
-
-extension TypedRequest<AccessReport> {
-    static func access(_ request: AccessRequest) -> Self {
-        Self(.access(request)) { if case .access(let report) = $0 { report } else { nil } }
-    }
-}
-
-extension TypedRequest<JobReport> {
-    static func job(_ request: JobRequest) -> Self {
-        Self(.job(request)) { if case .job(let report) = $0 { report } else { nil } }
-    }
-}
-
-extension TypedRequest<IngestResult> {
-    static func ingest(_ batch: IngestBatch) -> Self {
-        Self(.ingest(batch)) { if case .ingested(let result) = $0 { result } else { nil } }
-    }
-}
-
-extension TypedRequest<NodeHealth> {
-    static var health: Self {
-        Self(.health) { if case .health(let health) = $0 { health } else { nil } }
-    }
-}
-
-extension TypedRequest<ChaosReport> {
-    static func chaos(_ request: ChaosRequest) -> Self {
-        Self(.chaos(request)) { if case .chaos(let report) = $0 { report } else { nil } }
     }
 }
 
