@@ -76,6 +76,13 @@ struct HTTPCall {
         return prefix
     }
 
+    /// Returns the query parameter `limit`; nil if there is none.
+    func limit(in range: ClosedRange<Int>) throws(HTTPProblem) -> Int? {
+        guard let text = text("limit") else { return nil }
+        if let limit = Int(text), range.contains(limit) { return limit }
+        throw .badRequest("limit must be a number from \(range.lowerBound) to \(range.upperBound)")
+    }
+
     /// Returns the level in the query parameter `consistency`; nil if there is none.
     func consistency() throws(HTTPProblem) -> Consistency? {
         guard let text = text("consistency") else { return nil }

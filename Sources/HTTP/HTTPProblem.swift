@@ -44,13 +44,7 @@ struct HTTPProblem: Error, Equatable {
     static func notFound(_ detail: String) -> HTTPProblem { HTTPProblem(404, "not-found", detail) }
 
     /// Creates the problem for a failure, or for a response of a type that was not asked for.
-    init(unexpected response: Response) {
-        if case .failure(let failure) = response {
-            self.init(failure)
-        } else {
-            self.init(500, "internal", "the node gave a response of an unexpected type")
-        }
-    }
+    init(unexpected response: Response) { self.init(Failure(unexpected: response)) }
 
     /// The outcome of a request whose connection closed. It is only counted and logged.
     static let disconnected = HTTPProblem(499, "disconnected", "the connection closed")

@@ -38,10 +38,7 @@ struct HTTPChangesHandler: HTTPHandler {
             cursor: call.text("cursor"), existing: try call.flag("existing"), default: .now)
         query.includesValues = try call.flag("values") ?? false
         query.includesExpiries = try call.flag("expiries") ?? false
-        if let text = call.text("limit") {
-            guard let limit = Int(text), Self.limits.contains(limit) else {
-                throw .badRequest("limit must be a number from 1 to \(Self.limits.upperBound)")
-            }
+        if let limit = try call.limit(in: Self.limits) {
             guard query.start != .existing else {
                 throw .badRequest(
                     "limit and existing are mutually exclusive, because there is no cursor before"

@@ -15,9 +15,7 @@ struct KeyListHandler: HTTPHandler {
     static let defaultLimit = 1000
 
     init(_ call: HTTPCall) throws(HTTPProblem) {
-        guard let limit = Int(call.text("limit") ?? "\(Self.defaultLimit)"),
-            Self.limits.contains(limit)
-        else { throw .badRequest("limit must be a number from 1 to \(Self.limits.upperBound)") }
+        let limit = try call.limit(in: Self.limits) ?? Self.defaultLimit
         let delimiters = call.parameters.filter { $0.name.elementsEqual("delimiter".utf8) }
         guard delimiters.count <= 4 else { throw .badRequest("a listing has at most 4 delimiters") }
         do {

@@ -58,11 +58,7 @@ private struct StatisticsHandler: HTTPHandler {
         var query = StatisticsQuery(prefix: try call.keyPrefix())
         query.restriction = call.caller.grepRestriction
         if isTop {
-            let limits = StatisticsQuery.limits
-            guard let limit = Int(call.text("limit") ?? "10"), limits.contains(limit) else {
-                throw .badRequest("limit must be a number from 1 to \(limits.upperBound)")
-            }
-            query.limit = limit
+            query.limit = try call.limit(in: StatisticsQuery.limits) ?? 10
             query.includesSizes = try call.flag("sizes") != false
         }
         call.submit(.statistics(query), &node)
