@@ -14,8 +14,7 @@ extension HTTPRoute {
             method: "GET", path: "/v1/status", name: "getStatus",
             summary: "Check the health of the cluster", permission: .operation(.statistics),
             responses: [
-                .json(200, "The status, also of an unhealthy cluster.", statusSchema),
-                .problem(501, "A member runs a version that cannot report through this node."),
+                .json(200, "The status, also of an unhealthy cluster.", statusSchema)
             ], handler: { _ in StatusHandler() }),
         HTTPRoute(
             method: "GET", path: "/v1/topology", name: "getTopology",
