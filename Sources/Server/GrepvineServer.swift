@@ -61,9 +61,11 @@ public final class GrepvineServer: @unchecked Sendable {
     private let searchReports: Mailbox<SearchResultBatch>
     private let searchThread: SearchThread
     private let matchThread: MatchThread
-    private let indexReports: Mailbox<IndexBuildResult>
-    private let indexThread: IndexThread
-    private let prefaultThread: PrefaultThread
+    /// Builds the trigram indexes of segments. The node requests only one at a time.
+    private let indexThread: TaskThread<IndexBuildResult>
+    /// Prefaults memory that the store is about to use, so that requests do not wait for page
+    /// faults. If its queue is full, the node's thread takes the page fault.
+    private let prefaultThread: Worker<HugePageToPrefault, Never>
     private let stateFile: StateFile?
     private var joinIDFile: JoinIDFile?
     /// The gossip keys; nil without encryption.
@@ -73,9 +75,6 @@ public final class GrepvineServer: @unchecked Sendable {
     var certificates: NodeCertificates?
     /// Nil without a data directory.
     let disk: DiskWriter?
-    /// IDs of the sessions that can resume, because the spilled values that they waited for have
-    /// been read from disk.
-    private let coldReadReports: Mailbox<UInt64>
     private let coldReadThread: ColdReadThread?
     private let credentialThread: TaskThread<CredentialTask.Result>
     private let decodeThread: TaskThread<(Response, RequestID)>
@@ -179,10 +178,14 @@ public final class GrepvineServer: @unchecked Sendable {
         searchThread = try SearchThread(
             reports: searchReports, capacity: configuration.node.limits.maxConcurrentSearches,
             pool: threads > 1 ? SearchPool(name: configuration.node.name, count: threads) : nil)
-        matchThread = try MatchThread(name: configuration.node.name, wakeup: wakeup)
-        indexReports = Mailbox(capacity: IndexThread.capacity, wakeup: wakeup)
-        indexThread = try IndexThread(reports: indexReports)
-        prefaultThread = try PrefaultThread()
+        let name = configuration.node.name
+        matchThread = try Worker("\(name)-match", wakeup: wakeup, body: MatchThread.matchChanges)
+        indexThread = try Worker("\(name)-index", capacity: 2, isBackground: true, wakeup: wakeup)
+        prefaultThread = try Worker("\(name)-pages", capacity: 4, wakeup: wakeup) { pages, _ in
+            // Runs at normal priority, because the node's thread cannot map or unmap memory while a
+            // prefault is in progress.
+            pages.serve { for page in $0 { page.prefault() } }
+        }
         stateFile = try configuration.dataDirectory.map {
             try StateFile(directory: $0)
         }
@@ -211,17 +214,15 @@ public final class GrepvineServer: @unchecked Sendable {
         let writeAheadLog = try configuration.dataDirectory.map {
             try WriteAheadLog(directory: $0, owner: loadState.id, policy: configuration.fsync)
         }
-        coldReadReports = Mailbox(capacity: .max, wakeup: wakeup)
         // The node bounds the number of password hashes and of decoded reads itself.
-        credentialThread = try TaskThread(
-            "\(configuration.node.name)-logins", capacity: .max, wakeup: wakeup)
-        decodeThread = try TaskThread(
-            "\(configuration.node.name)-decode", capacity: .max, wakeup: wakeup)
-        compressionThread = try TaskThread(
-            "\(configuration.node.name)-compress", capacity: .max, isBackground: true,
-            wakeup: wakeup)
-        coldReadThread =
-            writeAheadLog == nil ? nil : try ColdReadThread(reports: coldReadReports)
+        credentialThread = try Worker("\(name)-logins", wakeup: wakeup)
+        decodeThread = try Worker("\(name)-decode", wakeup: wakeup)
+        compressionThread = try Worker("\(name)-compress", isBackground: true, wakeup: wakeup)
+        coldReadThread = try writeAheadLog.map { [wakeup] _ in
+            try ColdReadThread(
+                "\(name)-values", capacity: ColdReadThread.capacity, wakeup: wakeup,
+                body: ColdReadThread.readValues)
+        }
         disk = try writeAheadLog.map { [wakeup] in try DiskWriter($0, wakeup: wakeup) }
         var progress = log
         // A node that spills values to disk loads log files into only a quarter of its memory
@@ -288,13 +289,12 @@ public final class GrepvineServer: @unchecked Sendable {
     package func loop() {
         _ = lifecycle.begin()
         searchThread.start(name: configuration.node.name)
-        indexThread.start(name: configuration.node.name)
-        prefaultThread.start(name: configuration.node.name)
         disk?.start(name: configuration.node.name)
-        coldReadThread?.start(name: configuration.node.name)
-        // Shorten this thread's scheduler time slice only after starting the worker threads, which
-        // would otherwise inherit it.
+        coldReadThread?.start()
+        // Only the threads that start after this call inherit the short scheduler time slice.
         grepvine_shorten_time_slice()
+        indexThread.start()
+        prefaultThread.start()
         logEvent(
             LogEvent(
                 .info, "listening",
@@ -345,9 +345,7 @@ public final class GrepvineServer: @unchecked Sendable {
 
     private func drainMailboxes() {
         wakeup.clear()
-        var batch: [Command] = []
-        commands.drain(into: &batch)
-        for command in batch {
+        for command in commands.takeAll() {
             switch command {
             case .stop: beginShutdown()
             case .shutDown: shutDownAsConfigured()
@@ -359,19 +357,13 @@ public final class GrepvineServer: @unchecked Sendable {
             case .seedsChecked(let findings): node.handle(.seedsDiagnosed(findings), at: now)
             }
         }
-        var found: [SearchResultBatch] = []
-        searchReports.drain(into: &found)
-        for report in found { node.handle(.searched(report), at: now) }
-        var matched: [[ChangeMatchReport]] = []
-        matchThread.reports.drain(into: &matched)
-        for reports in matched { node.handle(.matched(reports), at: now) }
-        var built: [IndexBuildResult] = []
-        indexReports.drain(into: &built)
-        for report in built { node.handle(.indexed(report), at: now) }
-        for result in compressionThread.takeResults() { node.handle(.compressed(result), at: now) }
+        for report in searchReports.takeAll() { node.handle(.searched(report), at: now) }
+        for reports in matchThread.takeReports() { node.handle(.matched(reports), at: now) }
+        for report in indexThread.takeReports() { node.handle(.indexed(report), at: now) }
+        for result in compressionThread.takeReports() { node.handle(.compressed(result), at: now) }
         handleColdReadsDone()
-        for result in credentialThread.takeResults() { node.handle(.credentials(result), at: now) }
-        for (response, id) in decodeThread.takeResults() {
+        for result in credentialThread.takeReports() { node.handle(.credentials(result), at: now) }
+        for (response, id) in decodeThread.takeReports() {
             node.context.effects.append(.reply(response, id))
         }
         serveHostRequests()
@@ -473,7 +465,7 @@ extension Server {
         drainEffects()
         if !isResting { runSlowWork(inNewSlice: hadBacklog) }
         deliverSpansIfDue()
-        if let page = node.takeUpcomingPage() { prefaultThread.prefault(page) }
+        if let page = node.takeUpcomingPage() { _ = prefaultThread.post(page) }
     }
 
     /// Whether a session can make progress without waiting for I/O.
@@ -569,13 +561,11 @@ extension Server {
     /// when they are in memory.
     func read(_ values: [ColdValueLocation], for session: ServerSession) {
         node.context.metrics.coldReads += UInt64(values.count)
-        let job = ColdReadThread.Job(session: session.id, values: values)
-        if coldReadThread?.post(job) != true { resumeAfterColdRead(session) }
+        if coldReadThread?.post((session.id, values)) != true { resumeAfterColdRead(session) }
     }
 
     private func handleColdReadsDone() {
-        var sessions: [UInt64] = []
-        coldReadReports.drain(into: &sessions)
+        let sessions = coldReadThread?.takeReports() ?? []
         for session in sessions.compactMap({ self.sessions[$0] }) { resumeAfterColdRead(session) }
     }
 
@@ -717,13 +707,8 @@ extension Server {
             if !searchThread.open(task) { node.handle(.searched(.rejection(task.id)), at: now) }
         case .searchNext(let id, let allowance): _ = searchThread.next(id, allowance: allowance)
         case .searchCancel(let id): searchThread.cancel(id)
-        case .match(let command): matchThread.submit(command)
-        case .index(let task):
-            let directory =
-                node.replica.store.configuration.spills ? configuration.dataDirectory : nil
-            if !indexThread.index(task, directory: directory) {
-                node.handle(.indexed(task.failureReport), at: now)
-            }
+        case .match(let command): _ = matchThread.post(command)
+        case .index(let task): buildIndex(task)
         case .compress(let job): _ = compressionThread.post { job.run() }
         case .persist(let persistentState): persist(persistentState)
         case .log(let event): logEvent(event)
@@ -742,6 +727,20 @@ extension Server {
             hasLeft = true
             beginShutdown()
         }
+    }
+
+    private func buildIndex(_ task: TrigramIndexTask) {
+        // A node that spills values stores the index as a file, to save memory.
+        let directory = node.replica.store.configuration.spills ? configuration.dataDirectory : nil
+        let isQueued = indexThread.post { [indexThread] in
+            task.run(directory: directory) {
+                // A search that yields to this thread would otherwise wait for the kernel's next
+                // scheduler tick.
+                sched_yield()
+                return indexThread.isStopping
+            }
+        }
+        if !isQueued { node.handle(.indexed(task.failureReport), at: now) }
     }
 
     /// Push messages reserve no memory, and one turn can copy too many to wait for the eviction.

@@ -209,7 +209,7 @@ final class DiskWriter {
     }
 
     private func handleDiskReports(_ node: inout Node, now: Instant) {
-        for report in takeDiskReports() {
+        for report in reports.takeAll() {
             isDiskBusy = false
             switch report {
             case .synced(let time):
@@ -257,12 +257,6 @@ final class DiskWriter {
         return wal.newFiles.isValid
     }
 
-    private func takeDiskReports() -> [DiskThread.Report] {
-        var reports: [DiskThread.Report] = []
-        self.reports.drain(into: &reports)
-        return reports
-    }
-
     private func writeCheckpoint(_ node: inout Node, now: Instant) {
         nextCheckpoint = now + Self.checkpointInterval
         // A checkpoint may refer only to records that are already in the WAL. With `--fsync
@@ -303,7 +297,7 @@ final class DiskWriter {
             _ = thread.post(checkpointJob(isClosed: !isHalted, &node))
         }
         thread.stop()
-        for report in takeDiskReports() {
+        for report in reports.takeAll() {
             switch report {
             case .synced: break
             case .checkpointWritten: wal.endCheckpoint(isWritten: true, now: now)

@@ -116,9 +116,7 @@ extension Server {
     }
 
     func serveHostRequests() {
-        var requests: [@Sendable (Server) -> Void] = []
-        hostRequests.drain(into: &requests)
-        for work in requests { work(self) }
+        for work in hostRequests.takeAll() { work(self) }
     }
 }
 

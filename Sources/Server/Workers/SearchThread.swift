@@ -44,16 +44,12 @@ final class SearchThread: @unchecked Sendable {
 
     /// Cancels a search, even in the middle of a batch.
     func cancel(_ id: UInt64) {
-        lock.lock()
-        cancelledIDs.insert(id)
-        lock.unlock()
+        lock.withLock { _ = cancelledIDs.insert(id) }
         commands.wakeup.signal()
     }
 
     func stop() {
-        lock.lock()
-        isStopping = true
-        lock.unlock()
+        lock.withLock { isStopping = true }
         commands.close()
         worker?.join()
         pool?.stop()
@@ -97,11 +93,7 @@ final class SearchThread: @unchecked Sendable {
     /// yields the CPU.
     private func clock() -> Instant { timer.yieldIfDue() }
 
-    private var mustStop: Bool {
-        lock.lock()
-        defer { lock.unlock() }
-        return isStopping
-    }
+    private var mustStop: Bool { lock.withLock { isStopping } }
 
     private func isCancelled(_ id: UInt64) -> Bool {
         lock.lock()
