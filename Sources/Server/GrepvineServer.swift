@@ -296,13 +296,12 @@ public final class GrepvineServer: @unchecked Sendable {
         indexThread.start()
         prefaultThread.start()
         logEvent(
-            LogEvent(
-                .info, "listening",
-                [
-                    "address": .of(address), "resp": .count(respPort), "http": .count(httpPort),
-                    "id": .of(node.id),
-                ]))
-        if faultFilter != nil { logEvent(LogEvent(.warning, "chaos-enabled")) }
+            .info, "listening",
+            [
+                "address": .of(address), "resp": .count(respPort), "http": .count(httpPort),
+                "id": .of(node.id),
+            ])
+        if faultFilter != nil { logEvent(.warning, "chaos-enabled") }
         raiseDescriptorLimit()
         now = node.advanceClock(SystemClock.now())
         node.holdRequestsWhileConnecting()
@@ -369,7 +368,11 @@ public final class GrepvineServer: @unchecked Sendable {
         serveHostRequests()
     }
 
-    func logEvent(_ event: LogEvent) { log.write(event, at: now.wall) }
+    func logEvent(
+        _ level: LogEvent.Level, _ name: String, _ fields: KeyValuePairs<String, LogValue> = [:]
+    ) {
+        log.write(LogEvent(level, name, fields), at: now.wall)
+    }
 
     /// Releases the threads, ports and data directory, and resumes the waiting callers.
     func close() {
@@ -391,7 +394,7 @@ public final class GrepvineServer: @unchecked Sendable {
         withDisk { $0.close(isKilled: isKilled, &node, now: now.instant) }
         stateFile?.unlock()
         stopTracing()
-        logEvent(LogEvent(.info, "stopped"))
+        logEvent(.info, "stopped")
         exportMetrics()
         lifecycle.end(
             with: status(notReadyReason: failure ?? "the node has stopped"), hasLeft: isOutside)
@@ -420,9 +423,8 @@ public final class GrepvineServer: @unchecked Sendable {
 
     private func reload() {
         logEvent(
-            LogEvent(
-                .info, "reloading",
-                ["hint": "only certificates are read again; other settings need a restart"]))
+            .info, "reloading",
+            ["hint": "only certificates are read again; other settings need a restart"])
         refreshCertificates()
     }
 }
@@ -711,7 +713,7 @@ extension Server {
         case .index(let task): buildIndex(task)
         case .compress(let job): _ = compressionThread.post { job.run() }
         case .persist(let persistentState): persist(persistentState)
-        case .log(let event): logEvent(event)
+        case .log(let event): log.write(event, at: now.wall)
         case .resolve(let name): resolveSeed(name)
         case .diagnoseSeeds(let seeds): checkSeeds(seeds)
         case .chaos(let request, let id): reply(perform(request), id)
@@ -905,7 +907,7 @@ extension Server {
 
     private func handle(_ event: DiskWriter.Event) {
         switch event {
-        case .log(let event): logEvent(event)
+        case .log(let event): log.write(event, at: now.wall)
         case .released(let session): markDirty(session)
         case .failed(let error): stop(after: error)
         }
@@ -923,14 +925,13 @@ extension Server {
 
     private func stop(after error: DataDirectoryError) {
         logEvent(
-            LogEvent(
-                .error, "disk-failed",
-                [
-                    "reason": .text(error.description),
-                    "hint": .text(
-                        "the node is stopping, so that it does not acknowledge writes"
-                            + " that it could lose"),
-                ]))
+            .error, "disk-failed",
+            [
+                "reason": .text(error.description),
+                "hint": .text(
+                    "the node is stopping, so that it does not acknowledge writes"
+                        + " that it could lose"),
+            ])
         isFailureTemporary = true
         failure = error.description
         stopDeadline = now.instant
@@ -992,49 +993,45 @@ extension Server {
         let known = node.context.topology?.members.first { $0.id == node.id }?.name
         if let known, known != configuration.node.name {
             logEvent(
-                LogEvent(
-                    .warning, "name-changed",
-                    [
-                        "name": .text(configuration.node.name), "persisted_name": .text(known),
-                        "hint": .text(
-                            "the data directory belongs to member \(known), so this node"
-                                + " runs as that member; if that is wrong, stop it and use"
-                                + " another directory"),
-                    ]))
+                .warning, "name-changed",
+                [
+                    "name": .text(configuration.node.name), "persisted_name": .text(known),
+                    "hint": .text(
+                        "the data directory belongs to member \(known), so this node"
+                            + " runs as that member; if that is wrong, stop it and use"
+                            + " another directory"),
+                ])
         }
         guard !configuration.node.seeds.isEmpty else { return }
         if configuration.isNamedByHost, !isPersistedMember {
             logEvent(
-                LogEvent(
-                    .warning, "name-from-host",
-                    [
-                        "name": .text(configuration.node.name),
-                        "hint": .text(
-                            "the cluster identifies this node by its name; set --name so"
-                                + " that the name survives a change of host name"),
-                    ]))
+                .warning, "name-from-host",
+                [
+                    "name": .text(configuration.node.name),
+                    "hint": .text(
+                        "the cluster identifies this node by its name; set --name so"
+                            + " that the name survives a change of host name"),
+                ])
         }
         if node.context.topology?.members.count == 1, configuration.node.expectedNodes ?? 0 > 1 {
             logEvent(
-                LogEvent(
-                    .warning, "expect-ignored",
-                    [
-                        "hint": .text(
-                            "the data directory belongs to a single-node cluster, which new nodes"
-                                + " can join; to join another cluster, empty the directory")
-                    ]))
+                .warning, "expect-ignored",
+                [
+                    "hint": .text(
+                        "the data directory belongs to a single-node cluster, which new nodes"
+                            + " can join; to join another cluster, empty the directory")
+                ])
         }
         let remoteSeeds = configuration.node.seeds.filter { !$0.isLoopback }
         if address.isLoopback, let seed = remoteSeeds.first {
             logEvent(
-                LogEvent(
-                    .warning, "address-unreachable",
-                    [
-                        "address": .of(address), "seed": .of(seed),
-                        "hint": .text(
-                            "other machines cannot reach a loopback address; set --listen"
-                                + " to an address that they can reach"),
-                    ]))
+                .warning, "address-unreachable",
+                [
+                    "address": .of(address), "seed": .of(seed),
+                    "hint": .text(
+                        "other machines cannot reach a loopback address; set --listen"
+                            + " to an address that they can reach"),
+                ])
         }
     }
 }

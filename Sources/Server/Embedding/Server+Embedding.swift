@@ -202,7 +202,7 @@ extension Server {
         departure.add(
             Departure.Request(timeout: limit, deadline: now.instant + limit, caller: caller))
         guard stopDeadline == nil else { return }
-        logEvent(LogEvent(.info, "leave-requested", ["timeout": .duration(limit)]))
+        logEvent(.info, "leave-requested", ["timeout": .duration(limit)])
         advanceDeparture()
     }
 
@@ -241,7 +241,7 @@ extension Server {
             if failure.code == .timedOut {
                 failure.message += node.rebalanceObstacles.map { "; \($0)" }.joined()
             }
-            logEvent(LogEvent(.warning, "leave-failed", ["reason": .text(failure.message)]))
+            logEvent(.warning, "leave-failed", ["reason": .text(failure.message)])
             for request in requests {
                 if let caller = request.caller {
                     caller.resume(throwing: failure)

@@ -298,33 +298,31 @@ extension Server {
         do throws(DataDirectoryError) {
             try keyringFile.write(vault.content)
         } catch {
-            logEvent(LogEvent(.error, "keyring-write-failed", ["reason": .text("\(error)")]))
+            logEvent(.error, "keyring-write-failed", ["reason": .text("\(error)")])
         }
     }
 
     func logKeyring(_ ring: KeyringMetadata, isFromFile: Bool) {
         let given = configuration.gossipKeys.map(\.id)
         logEvent(
-            LogEvent(
-                .info, "gossip-keys",
-                [
-                    "encryption": .text(configuration.node.gossipEncryption.rawValue),
-                    "version": .count(ring.version.number), "primary": .of(ring.primary),
-                    "keys": .text(ring.keys.map(\.description).joined(separator: " ")),
-                    "from": .text(isFromFile ? keyringFile?.path ?? "" : "configuration"),
-                ]))
+            .info, "gossip-keys",
+            [
+                "encryption": .text(configuration.node.gossipEncryption.rawValue),
+                "version": .count(ring.version.number), "primary": .of(ring.primary),
+                "keys": .text(ring.keys.map(\.description).joined(separator: " ")),
+                "from": .text(isFromFile ? keyringFile?.path ?? "" : "configuration"),
+            ])
         guard isFromFile, let given = given.first(where: { !ring.keys.contains($0) }) else {
             return
         }
         logEvent(
-            LogEvent(
-                .warning, "gossip-key-ignored",
-                [
-                    "key": .of(given),
-                    "reason": .text(
-                        "the keyring in \(keyringFile?.path ?? "") is newer than the configuration;"
-                            + " remove that file to start with the configured key"),
-                ]))
+            .warning, "gossip-key-ignored",
+            [
+                "key": .of(given),
+                "reason": .text(
+                    "the keyring in \(keyringFile?.path ?? "") is newer than the configuration;"
+                        + " remove that file to start with the configured key"),
+            ])
     }
 
     /// Loads the gossip keys, and stores them unless they came from `file`. Returns nil if
@@ -375,7 +373,7 @@ extension Server {
             logFaultChange(faults, name, directions, duration)
         case .heal(let name):
             faultFilter?.injector.heal(try peer(named: name))
-            logEvent(LogEvent(.warning, "chaos-healed", ["peer": .text(name ?? "all")]))
+            logEvent(.warning, "chaos-healed", ["peer": .text(name ?? "all")])
         }
     }
 
@@ -405,14 +403,13 @@ extension Server {
         _ faults: LinkFaults, _ name: String?, _ directions: ChaosDirections, _ duration: Duration?
     ) {
         logEvent(
-            LogEvent(
-                .warning, "chaos-set",
-                [
-                    "peer": .text(name ?? "all"), "direction": .of(directions),
-                    "drop": .of(faults.drop), "duplicate": .of(faults.duplicate),
-                    "delay": .duration(faults.delay), "jitter": .duration(faults.jitter),
-                    "cut": .flag(faults.isCut), "duration": duration.map { .duration($0) } ?? "",
-                ]))
+            .warning, "chaos-set",
+            [
+                "peer": .text(name ?? "all"), "direction": .of(directions),
+                "drop": .of(faults.drop), "duplicate": .of(faults.duplicate),
+                "delay": .duration(faults.delay), "jitter": .duration(faults.jitter),
+                "cut": .flag(faults.isCut), "duration": duration.map { .duration($0) } ?? "",
+            ])
     }
 }
 
@@ -424,12 +421,11 @@ extension Server {
         guard faultFilter != nil else { return }
         for way in faultFilter?.injector.expire(now.instant) ?? [] {
             logEvent(
-                LogEvent(
-                    .warning, "chaos-ended",
-                    [
-                        "peer": .text(way.peer.map { node.context.name(of: $0) } ?? "all"),
-                        "direction": .of(ChaosDirections(rawValue: way.direction.rawValue)),
-                    ]))
+                .warning, "chaos-ended",
+                [
+                    "peer": .text(way.peer.map { node.context.name(of: $0) } ?? "all"),
+                    "direction": .of(ChaosDirections(rawValue: way.direction.rawValue)),
+                ])
         }
         while let item = faultFilter?.popDue(now.instant) { releaseDelayedTraffic(item) }
         node.context.metrics.chaos = faultFilter?.counts

@@ -301,9 +301,8 @@ extension Server {
     func disconnectSlow(_ session: ServerSession, _ reason: String, mayReply: Bool = false) {
         node.context.metrics.connectionsDisconnected += 1
         logEvent(
-            LogEvent(
-                .warning, "slow-connection-closed",
-                ["address": .text(session.connection.peer.description), "reason": .text(reason)]))
+            .warning, "slow-connection-closed",
+            ["address": .text(session.connection.peer.description), "reason": .text(reason)])
         if mayReply, session.timeOutRequest(node: &node) { return markDirty(session) }
         closeSession(session)
     }
@@ -423,13 +422,12 @@ extension Server {
         guard limit > 0, limit < clientLimit + Self.reservedDescriptors else { return }
         clientLimit = max(limit - Self.reservedDescriptors, limit / 2)
         logEvent(
-            LogEvent(
-                .warning, "fd-limit-low",
-                [
-                    "limit": .count(limit), "clients": .count(clientLimit),
-                    "max_connections": .count(configuration.maxConnections),
-                    "hint": "raise the hard limit on open files (ulimit -Hn, LimitNOFILE=)",
-                ]))
+            .warning, "fd-limit-low",
+            [
+                "limit": .count(limit), "clients": .count(clientLimit),
+                "max_connections": .count(configuration.maxConnections),
+                "hint": "raise the hard limit on open files (ulimit -Hn, LimitNOFILE=)",
+            ])
     }
 
     /// Updates the process statistics reported by INFO and the metrics endpoint. If the process
@@ -540,13 +538,12 @@ extension Server {
         if let session = sessions[client.session] {
             node.context.metrics.evictedClients += 1
             logEvent(
-                LogEvent(
-                    .warning, "client-evicted",
-                    [
-                        "address": .text(session.connection.peer.description),
-                        "user": .text(node.context.budget.user(of: session.id)),
-                        "bytes": .count(client.bytes),
-                    ]))
+                .warning, "client-evicted",
+                [
+                    "address": .text(session.connection.peer.description),
+                    "user": .text(node.context.budget.user(of: session.id)),
+                    "bytes": .count(client.bytes),
+                ])
             closeSession(session)
         }
         node.context.budget.countSharedPayloads()

@@ -97,7 +97,7 @@ extension Server {
         do throws(TLSError) {
             if try certificates?.reloadIfChanged() == true {
                 metrics.reloads += 1
-                logEvent(LogEvent(.info, "certificates-reloaded"))
+                logEvent(.info, "certificates-reloaded")
             }
             metrics.areFilesUsable = true
         } catch {
@@ -114,17 +114,15 @@ extension Server {
     func warnAboutSecurity() {
         if configuration.allowsInsecure, let missing = try? configuration.missingProtection() {
             logEvent(
-                LogEvent(
-                    .warning, "insecure",
-                    ["listen": .text(configuration.listenHost), "without": .text(missing)]))
+                .warning, "insecure",
+                ["listen": .text(configuration.listenHost), "without": .text(missing)])
         }
         guard configuration.authenticatesClients, !configuration.requiresTLS else { return }
         logEvent(
-            LogEvent(
-                .warning, "auth-without-tls",
-                [
-                    "hint": .text(
-                        "without --tls require, any client of the RPC port can act as a node")
-                ]))
+            .warning, "auth-without-tls",
+            [
+                "hint": .text(
+                    "without --tls require, any client of the RPC port can act as a node")
+            ])
     }
 }
