@@ -133,10 +133,10 @@ public final class GrepvineServer: @unchecked Sendable {
     @exclusivity(unchecked) private(set) var stopDeadline: Instant?
     @exclusivity(unchecked) var now: MonotonicAndWallTime
     /// The fatal error that stopped the event loop, if any.
-    package internal(set) var failure: String?
+    package private(set) var failure: String?
     /// Whether the node has stopped because its disk failed. Any other failure is permanent: the
     /// node was removed from its cluster, or another node has its identity.
-    package internal(set) var isFailureTemporary = false
+    package var isFailureTemporary: Bool { disk?.hasFailed == true }
     let lifecycle = ServerLifecycle()
     /// The earliest time at which the status is next sampled for `events`.
     var nextStatus = Instant.start
@@ -831,7 +831,7 @@ extension Server {
             updateStateFileMetrics()
         } catch {
             // The frames that are about to be sent may contain a vote, or rely on the new epoch.
-            handleDiskFailure(error)
+            withDisk { $0.fail(error) }
         }
     }
 
@@ -918,11 +918,6 @@ extension Server {
         node.context.metrics.disk = disk?.wal.metrics
     }
 
-    private func handleDiskFailure(_ error: DataDirectoryError) {
-        guard disk != nil else { return stop(after: error) }
-        withDisk { $0.fail(error) }
-    }
-
     private func stop(after error: DataDirectoryError) {
         logEvent(
             .error, "disk-failed",
@@ -932,9 +927,7 @@ extension Server {
                     "the node is stopping, so that it does not acknowledge writes"
                         + " that it could lose"),
             ])
-        isFailureTemporary = true
-        failure = error.description
-        stopDeadline = now.instant
+        halt(error.description)
     }
 }
 

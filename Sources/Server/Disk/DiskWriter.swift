@@ -38,13 +38,13 @@ final class DiskWriter {
     private let thread: DiskThread
     private let reports: Mailbox<DiskThread.Report>
     @exclusivity(unchecked) private var events: [Event] = []
-    /// Whether the node has stopped with a fatal error other than a disk failure.
+    /// Whether the node has stopped with a fatal error.
     @exclusivity(unchecked) private var isHalted = false
     /// Whether the disk thread was given a job (an fsync or a checkpoint) and has not yet reported
     /// its result.
     @exclusivity(unchecked) private var isDiskBusy = false
     /// Whether a disk write or fsync has failed. No further output is sent after that.
-    @exclusivity(unchecked) private var hasFailed = false
+    @exclusivity(unchecked) private(set) var hasFailed = false
     /// Sessions whose replies wait for an fsync that has not started yet.
     @exclusivity(unchecked) private var sessionsAwaitingSync: [ServerSession] = []
     /// Sessions covered by the fsync in progress, each with the output offset that it may send
