@@ -1,4 +1,3 @@
-import COpenSSL
 import Glibc
 import GrepvineDistCore
 import GrepvineReplication
@@ -133,10 +132,7 @@ extension NodeID {
 
     /// Returns a random 128-bit ID.
     static func random() -> NodeID {
-        var bytes = [UInt8](repeating: 0, count: 16)
-        let code = RAND_bytes(&bytes, 16)
-        precondition(code == 1, "the system's random number generator failed")
-        return NodeID(high: word(bytes, 0), low: word(bytes, 8))
+        NodeID(high: .random(in: 0 ... .max), low: .random(in: 0 ... .max))
     }
 
     private static func word(_ bytes: [UInt8], _ offset: Int) -> UInt64 {

@@ -1,4 +1,3 @@
-import COpenSSL
 import CPOSIX
 import GrepvineDistCore
 import GrepvineEngine
@@ -332,14 +331,9 @@ extension Server {
     ) throws(DataDirectoryError) -> (vault: KeyVault, isFromFile: Bool)? {
         guard let (keys, isFromFile) = try configuration.gossipKeyring() else { return nil }
         if !isFromFile { try file?.write(keys) }
-        let vault = KeyVault(cluster: configuration.node.cluster, keys, nonce: randomNonce())
+        let nonce = UInt128.random(in: 0 ... .max)
+        let vault = KeyVault(cluster: configuration.node.cluster, keys, nonce: nonce)
         return (vault, isFromFile)
-    }
-
-    private static func randomNonce() -> UInt128 {
-        var bytes = [UInt8](repeating: 0, count: 16)
-        precondition(RAND_bytes(&bytes, 16) == 1, "the system's random number generator failed")
-        return bytes.reduce(0) { $0 << 8 | UInt128($1) }
     }
 }
 
