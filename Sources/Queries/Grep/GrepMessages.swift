@@ -170,7 +170,7 @@ package struct GrepBatchMessage: DecodablePeerMessage, Equatable {
 
     package func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 512 + 32 * hits.count + hits.bytes.count)
-        var flags = (isTruncated ? Self.truncatedFlag : 0) | Self.hitListFlag
+        var flags = isTruncated ? Self.truncatedFlag : 0
         if neededBytes > 0 { flags |= Self.neededFlag }
         body.write(state.rawValue | flags | (isBudgetExhausted ? Self.budgetFlag : 0))
         body.write(number)
@@ -198,16 +198,14 @@ package struct GrepBatchMessage: DecodablePeerMessage, Equatable {
             neededBytes = bytes
         }
         let rest = UnsafeRawBufferPointer(rebasing: body.suffix(reader.remaining))
-        guard flags & Self.hitListFlag != 0, let list = HitList(decoding: rest) else { return nil }
+        guard let list = HitList(decoding: rest) else { return nil }
         hits = list
     }
 
     private static let truncatedFlag: UInt8 = 0x80
-    /// Says that the hits are encoded as a `HitList`, which is the only encoding.
-    private static let hitListFlag: UInt8 = 0x40
     private static let budgetFlag: UInt8 = 0x20
     private static let neededFlag: UInt8 = 0x10
-    private static let allFlags = truncatedFlag | hitListFlag | budgetFlag | neededFlag
+    private static let allFlags = truncatedFlag | budgetFlag | neededFlag
 }
 
 extension SearchStats {
