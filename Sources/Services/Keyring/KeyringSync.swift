@@ -96,7 +96,6 @@ extension KeyringSync {
 
     /// Continues a request without the peers that have not replied in time.
     package mutating func onTimeout(_ id: UInt64, _ context: inout NodeContext) {
-        guard queries[id] != nil else { return }
         proceed(id, &context)
     }
 
@@ -190,10 +189,7 @@ extension KeyringSync {
             _ = context.send(state, request, to: peer)
         }
         if !message.isFinal { offerOrWarn(peer, request, &context) }
-        for id in queries.keys.sorted() {
-            queries[id]?.waiting.removeAll { $0 == peer }
-            if queries[id]?.waiting.isEmpty == true { proceed(id, &context) }
-        }
+        stopWaiting(for: peer, &context)
     }
 
     private mutating func offerOrWarn(
@@ -224,8 +220,8 @@ extension KeyringSync {
         _ = offer(to: peer, context.nextID(), &context)
     }
 
-    /// Stops waiting for replies from a disconnected peer.
-    package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+    /// Stops waiting for a peer that has replied or disconnected.
+    package mutating func stopWaiting(for peer: NodeID, _ context: inout NodeContext) {
         for id in queries.keys.sorted()
         where queries[id]?.waiting.contains(peer) == true {
             queries[id]?.waiting.removeAll { $0 == peer }
