@@ -49,9 +49,6 @@ package struct Membership: Sendable {
     private var firstContact: Instant?
     /// The last ping sent to a possible duplicate of this node.
     private var lastChallenge: (nonce: UInt64, at: Instant)?
-    /// A process at another address that peers list under this node's id with a higher boot epoch,
-    /// and the deadline by which it must reply to a ping to prove that it is running.
-    private var replacement: (bootEpoch: UInt64, due: Instant)?
     /// The highest boot epoch of a duplicate that has contacted this node and does not replace it.
     private var refusedBootEpoch: UInt64 = 0
     /// The highest boot epoch under which a peer has listed this node's id at another address.
@@ -119,7 +116,6 @@ package struct Membership: Sendable {
     package mutating func wake(now: Instant, into effects: inout [GossipEffect]) {
         guard hasStarted, now >= nextWake else { return }
         compensateForPause(now: now)
-        handleReplacementTimeout(now: now, into: &effects)
         if !hasLeft {
             handleProbeTimeouts(now: now, into: &effects)
             contactSeeds(now: now, into: &effects)
@@ -214,7 +210,6 @@ package struct Membership: Sendable {
             $0.since = now
         }
         broadcastCount = 0
-        replacement = nil
         disseminate(id, .state)
         disseminate(id, .metadata)
         schedule(now: now)
@@ -343,7 +338,6 @@ package struct Membership: Sendable {
         if !isDrained && !isIsolated { wake = min(wake, nextGossip) }
         guard !hasLeft else { return wake }
         wake = min(wake, probing.wake(grace: grace(for:)), nextSeedContact, nextMemberDeadline)
-        if let replacement { wake = min(wake, replacement.due) }
         if !isIsolated { wake = min(wake, probing.next) }
         return wake
     }
@@ -900,7 +894,8 @@ package struct Membership: Sendable {
             return
         }
         guard update.state.bootEpoch == mine.bootEpoch else {
-            return handleHigherBootEpoch(update, now: now, into: &effects)
+            // The higher boot epoch belongs to an earlier process at this address, or a dead one.
+            return effects.append(.bootEpochBehind(known: update.state.bootEpoch))
         }
         if update.state > mine {
             if update.state.liveness != .alive { adjustLocalHealth(1) }
@@ -1586,7 +1581,7 @@ extension Membership {
             refuse(datagram.sender.bootEpoch, into: &effects)
         case .duplicateNode(let nonce, let isEstablished, let theirFirstBootEpoch):
             guard lastChallenge?.nonce == nonce || pulls.take(nonce) != nil else { return }
-            (lastChallenge, replacement) = (nil, nil)
+            lastChallenge = nil
             effects.append(.rejected(.duplicateID(id, address: origin.address)))
             let theirs = datagram.sender.bootEpoch
             // Decide which of two processes with the same node id must stop. A newcomer (recently
@@ -1605,34 +1600,6 @@ extension Membership {
         default: break
         }
         if isNewcomer(now: now) { challenge(origin.address, now: now, into: &effects) }
-    }
-
-    /// Handles an update that lists this node under a higher boot epoch. If this node is no longer
-    /// a newcomer and the update shows a live process at another address, that process gets time to
-    /// reply to a ping and so prove that it has replaced this node. Otherwise this node requests a
-    /// still higher boot epoch.
-    private mutating func handleHigherBootEpoch(
-        _ update: MembershipUpdate, now: Instant, into effects: inout [GossipEffect]
-    ) {
-        let known = update.state.bootEpoch
-        guard !isNewcomer(now: now), update.state.liveness.isLive,
-            update.address != localMember.address
-        else { return effects.append(.bootEpochBehind(known: known)) }
-        guard let lastChallenge else { return }
-        replacement = (
-            max(known, replacement?.bootEpoch ?? 0),
-            replacement?.due ?? lastChallenge.at + max(.seconds(1), configuration.probeTimeout)
-        )
-    }
-
-    /// Requests a higher boot epoch if another process that peers list under this node's id did not
-    /// reply to a ping in time.
-    private mutating func handleReplacementTimeout(now: Instant, into effects: inout [GossipEffect])
-    {
-        guard let replacement, replacement.due <= now else { return }
-        self.replacement = nil
-        guard replacement.bootEpoch >= localMember.state.bootEpoch else { return }
-        effects.append(.bootEpochBehind(known: replacement.bootEpoch))
     }
 
     private mutating func refuse(_ bootEpoch: UInt64, into effects: inout [GossipEffect]) {
