@@ -72,12 +72,8 @@ package struct MembershipUpdate: Hashable, Sendable {
     }
 
     private static func readAccusers(_ reader: inout ByteReader) -> [NodeID]? {
-        guard let count = reader.readUInt8(), count <= GossipLimit.maxAccusers else { return nil }
-        var accusers: [NodeID] = []
-        for _ in 0..<count {
-            guard let accuser = reader.readNodeID() else { return nil }
-            accusers.append(accuser)
+        reader.readList(count: reader.readUInt8(), upTo: GossipLimit.maxAccusers) {
+            $0.readNodeID()
         }
-        return accusers
     }
 }

@@ -52,27 +52,13 @@ package struct GossipDatagram: Hashable, Sendable {
         var reader = ByteReader(body)
         guard let id = reader.readNodeID(), let bootEpoch = reader.readCounter(),
             let message = GossipMessage(from: &reader),
-            let updates = Self.readList(&reader, MembershipUpdate.init(from:)),
-            let broadcasts = Self.readList(&reader, GossipBroadcast.init(from:))
+            let updates = reader.readList(count: reader.readUInt8(), MembershipUpdate.init(from:)),
+            let broadcasts = reader.readList(count: reader.readUInt8(), GossipBroadcast.init(from:))
         else { return nil }
         self.init(
             sender: MemberIdentity(id: id, bootEpoch: bootEpoch), message: message,
             updates: updates,
             broadcasts: broadcasts)
-    }
-
-    /// Reads a one-byte count and that many elements. Memory is not reserved from the untrusted
-    /// count.
-    private static func readList<Element>(
-        _ reader: inout ByteReader, _ read: (inout ByteReader) -> Element?
-    ) -> [Element]? {
-        guard let count = reader.readUInt8() else { return nil }
-        var list: [Element] = []
-        for _ in 0..<count {
-            guard let element = read(&reader) else { return nil }
-            list.append(element)
-        }
-        return list
     }
 }
 
@@ -163,12 +149,5 @@ extension GossipMessage {
             self =
                 kind == 6 ? .pull(nonce: nonce, after: cursor) : .table(nonce: nonce, next: cursor)
         }
-    }
-}
-
-extension ByteReader {
-    fileprivate mutating func readFlag() -> Bool? {
-        guard let byte = readUInt8(), byte <= 1 else { return nil }
-        return byte == 1
     }
 }

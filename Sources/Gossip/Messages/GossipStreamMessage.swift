@@ -77,9 +77,8 @@ package enum GossipStreamMessage: Hashable, Sendable {
             guard let nonce = reader.readUInt64() else { return nil }
             self = .probe(nonce: nonce)
         case 2:
-            guard let nonce = reader.readUInt64(), let flag = reader.readUInt8(), flag <= 1
-            else { return nil }
-            self = .probeAck(nonce: nonce, healthy: flag == 1)
+            guard let nonce = reader.readUInt64(), let flag = reader.readFlag() else { return nil }
+            self = .probeAck(nonce: nonce, healthy: flag)
         case 3:
             let digests = (0..<Self.buckets).compactMap { _ in reader.readUInt64() }
             guard digests.count == Self.buckets else { return nil }
@@ -113,12 +112,6 @@ extension ByteReader {
     fileprivate mutating func readList<Element>(
         _ read: (inout ByteReader) -> Element?
     ) -> [Element]? {
-        guard let count = readUInt32(), count <= 1 << 14 else { return nil }
-        var list: [Element] = []
-        for _ in 0..<count {
-            guard let element = read(&self) else { return nil }
-            list.append(element)
-        }
-        return list
+        readList(count: readUInt32(), upTo: 1 << 14, read)
     }
 }

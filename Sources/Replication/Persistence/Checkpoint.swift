@@ -110,15 +110,9 @@ package struct Checkpoint: Hashable, Sendable {
     }
 
     private static func metadataRecords(_ reader: inout ByteReader) -> [[UInt8]]? {
-        guard let count = reader.readUInt32() else { return nil }
-        var metadataRecords: [[UInt8]] = []
-        for _ in 0..<count {
-            guard let size = reader.readUInt32(), let record = reader.read(count: Int(size)) else {
-                return nil
-            }
-            metadataRecords.append(Array(record))
+        reader.readList(count: reader.readUInt32()) { reader in
+            reader.readUInt32().flatMap { reader.read(count: Int($0)) }.map(Array.init)
         }
-        return metadataRecords
     }
 
     private static func deadRecords(_ reader: inout ByteReader) -> [UInt64: [UInt64]]? {

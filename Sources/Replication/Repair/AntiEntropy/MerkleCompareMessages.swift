@@ -53,15 +53,11 @@ package struct MerkleCompareMessage: DecodablePeerMessage, Equatable {
             guard let hash = reader.readUInt64() else { return nil }
             content = .root(hash)
         case 1:
-            guard let count = reader.readUInt16(), Int(count) <= Partition.count,
-                reader.remaining >= Int(count) * 10
-            else { return nil }
-            var leaves: [Leaf] = []
-            for _ in 0..<count {
-                guard let partition = reader.readPartition(), let hash = reader.readUInt64()
-                else { return nil }
-                leaves.append(Leaf(partition: partition, hash: hash))
+            let leaves = reader.readList(count: reader.readUInt16(), upTo: Partition.count) {
+                guard let partition = $0.readPartition() else { return Leaf?.none }
+                return $0.readUInt64().map { Leaf(partition: partition, hash: $0) }
             }
+            guard let leaves else { return nil }
             content = .leaves(leaves)
         default: return nil
         }
@@ -96,11 +92,8 @@ package enum MerkleCompareReplyMessage: DecodablePeerMessage, Equatable {
         switch reader.readUInt8() {
         case 0: self = .equal
         case 1:
-            var hashes: [UInt64] = []
-            for _ in 0..<MerkleTree.branches {
-                guard let hash = reader.readUInt64() else { return nil }
-                hashes.append(hash)
-            }
+            guard let hashes = reader.readList(count: MerkleTree.branches, { $0.readUInt64() })
+            else { return nil }
             self = .branches(hashes)
         case 2:
             guard let partitions = reader.readPartitions() else { return nil }
@@ -120,14 +113,6 @@ extension ByteWriter {
 
 extension ByteReader {
     mutating func readPartitions() -> [Partition]? {
-        guard let count = readUInt16(), Int(count) <= Partition.count,
-            remaining >= Int(count) * 2
-        else { return nil }
-        var partitions: [Partition] = []
-        for _ in 0..<count {
-            guard let partition = readPartition() else { return nil }
-            partitions.append(partition)
-        }
-        return partitions
+        readList(count: readUInt16(), upTo: Partition.count) { $0.readPartition() }
     }
 }
