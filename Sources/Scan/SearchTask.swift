@@ -100,7 +100,7 @@ package enum SearchState: UInt8, Sendable {
 /// One batch of a search's hits, in the query's order, with the search's status.
 package struct SearchResultBatch: Sendable {
     package var id: UInt64
-    package var hits: HitList
+    package var hits: HitList = []
     package var state: SearchState
     /// Whether a search in progress has used up its byte budget, so that hits may be missing among
     /// these. A page may end before the final state reports it.
@@ -124,11 +124,5 @@ package struct SearchResultBatch: Sendable {
         -> SearchResultBatch
     {
         SearchResultBatch(id: id, state: state)
-    }
-
-    package init(id: UInt64, hits: HitList = [], state: SearchState) {
-        self.id = id
-        self.hits = hits
-        self.state = state
     }
 }

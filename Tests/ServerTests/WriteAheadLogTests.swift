@@ -1,11 +1,11 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineReplication
 @testable import GrepvineServer
 
 @Suite("The write-ahead log after disk faults (D1, D2)")

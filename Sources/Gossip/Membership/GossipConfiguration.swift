@@ -48,12 +48,6 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// dropped, new members are rejected.
     package var maxMembers = 4096
 
-    package init(probeInterval: Duration, probeTimeout: Duration, gossipInterval: Duration) {
-        self.probeInterval = probeInterval
-        self.probeTimeout = probeTimeout
-        self.gossipInterval = gossipInterval
-    }
-
     /// Preset for several nodes on one machine, as in tests and `grepvine dev`. A three-node
     /// cluster detects a crash in about a second.
     package static let local: GossipConfiguration = {

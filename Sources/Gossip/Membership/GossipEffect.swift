@@ -38,11 +38,6 @@ package struct MemberEvent: Hashable, Sendable {
 
     package var kind: Kind
     package var member: MemberSnapshot
-
-    package init(kind: Kind, member: MemberSnapshot) {
-        self.kind = kind
-        self.member = member
-    }
 }
 
 /// The reason why a gossip datagram or membership update was rejected.

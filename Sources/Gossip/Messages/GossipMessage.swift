@@ -35,19 +35,11 @@ package enum GossipMessage: Hashable, Sendable {
 package struct GossipDatagram: Hashable, Sendable {
     package var sender: MemberIdentity
     package var message: GossipMessage
-    package var updates: [MembershipUpdate]
-    package var broadcasts: [GossipBroadcast]
+    package var updates: [MembershipUpdate] = []
+    package var broadcasts: [GossipBroadcast] = []
+}
 
-    package init(
-        sender: MemberIdentity, message: GossipMessage, updates: [MembershipUpdate] = [],
-        broadcasts: [GossipBroadcast] = []
-    ) {
-        self.sender = sender
-        self.message = message
-        self.updates = updates
-        self.broadcasts = broadcasts
-    }
-
+extension GossipDatagram {
     package init?(_ body: ArraySlice<UInt8>) {
         var reader = ByteReader(body)
         guard let id = reader.readNodeID(), let bootEpoch = reader.readCounter(),

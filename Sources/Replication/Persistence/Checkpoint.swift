@@ -9,39 +9,22 @@ package struct Checkpoint: Hashable, Sendable {
     package var owner: NodeID
     /// The operating system's boot ID, or empty if unknown. If it is unchanged after a restart, the
     /// machine did not crash, so even writes that were not fsynced have survived.
-    package var machineBootID: [UInt8]
+    package var machineBootID: [UInt8] = []
     /// Whether every write was fsynced before it was acknowledged.
-    package var wasSynced: Bool
+    package var wasSynced = false
     /// Whether the node shut down cleanly.
-    package var wasCleanShutdown: Bool
+    package var wasCleanShutdown = false
     /// Whether the replica had all of its data, that is, no partition was recovering.
-    package var isComplete: Bool
+    package var isComplete = false
     /// The encoded `MetadataRecord`s that were in effect at the checkpoint.
-    package var metadataRecords: [[UInt8]]
+    package var metadataRecords: [[UInt8]] = []
     /// Metadata records in the log with a higher sequence number are newer than the checkpoint.
-    package var metadataSequence: UInt64
+    package var metadataSequence: UInt64 = 0
     /// For every log segment that existed, a bitmap of its records that are no longer live, by the
     /// segment's serial number.
-    package var deadRecords: [UInt64: [UInt64]]
+    package var deadRecords: [UInt64: [UInt64]] = [:]
     /// Segments with this serial number or a higher one are newer than the checkpoint.
-    package var nextSerial: UInt64
-
-    package init(
-        owner: NodeID, machineBootID: [UInt8] = [], wasSynced: Bool = false,
-        wasCleanShutdown: Bool = false,
-        isComplete: Bool = false, metadataRecords: [[UInt8]] = [], metadataSequence: UInt64 = 0,
-        deadRecords: [UInt64: [UInt64]] = [:], nextSerial: UInt64 = 0
-    ) {
-        self.owner = owner
-        self.machineBootID = machineBootID
-        self.wasSynced = wasSynced
-        self.wasCleanShutdown = wasCleanShutdown
-        self.isComplete = isComplete
-        self.metadataRecords = metadataRecords
-        self.metadataSequence = metadataSequence
-        self.deadRecords = deadRecords
-        self.nextSerial = nextSerial
-    }
+    package var nextSerial: UInt64 = 0
 
     /// Whether the log contains every write that the node acknowledged.
     ///
@@ -88,6 +71,26 @@ package struct Checkpoint: Hashable, Sendable {
         return bytes.bytes
     }
 
+    private static func metadataRecords(_ reader: inout ByteReader) -> [[UInt8]]? {
+        reader.readList(count: reader.readUInt32()) { reader in
+            reader.readUInt32().flatMap { reader.read(count: Int($0)) }.map(Array.init)
+        }
+    }
+
+    private static func deadRecords(_ reader: inout ByteReader) -> [UInt64: [UInt64]]? {
+        guard let count = reader.readUInt32() else { return nil }
+        var deadRecords: [UInt64: [UInt64]] = [:]
+        for _ in 0..<count {
+            guard let serial = reader.readUInt64(), let words = reader.readUInt32(),
+                reader.remaining >= Int(words) * 8
+            else { return nil }
+            deadRecords[serial] = (0..<words).compactMap { _ in reader.readUInt64() }
+        }
+        return deadRecords
+    }
+}
+
+extension Checkpoint {
     /// Decodes a checkpoint. Returns nil if it is corrupt.
     package init?(decoding bytes: [UInt8], checksum: ([UInt8]) -> UInt32) {
         guard bytes.count > 4, bytes.starts(with: Self.magic) else { return nil }
@@ -107,24 +110,6 @@ package struct Checkpoint: Hashable, Sendable {
             wasSynced: flags & 1 != 0, wasCleanShutdown: flags & 2 != 0, isComplete: flags & 4 != 0,
             metadataRecords: metadataRecords, metadataSequence: metadataSequence,
             deadRecords: deadRecords, nextSerial: nextSerial)
-    }
-
-    private static func metadataRecords(_ reader: inout ByteReader) -> [[UInt8]]? {
-        reader.readList(count: reader.readUInt32()) { reader in
-            reader.readUInt32().flatMap { reader.read(count: Int($0)) }.map(Array.init)
-        }
-    }
-
-    private static func deadRecords(_ reader: inout ByteReader) -> [UInt64: [UInt64]]? {
-        guard let count = reader.readUInt32() else { return nil }
-        var deadRecords: [UInt64: [UInt64]] = [:]
-        for _ in 0..<count {
-            guard let serial = reader.readUInt64(), let words = reader.readUInt32(),
-                reader.remaining >= Int(words) * 8
-            else { return nil }
-            deadRecords[serial] = (0..<words).compactMap { _ in reader.readUInt64() }
-        }
-        return deadRecords
     }
 }
 

@@ -23,11 +23,6 @@ package struct StallExperiment {
         package let stall: Duration
         package let pause: Duration
 
-        package init(stall: Duration, pause: Duration) {
-            self.stall = stall
-            self.pause = pause
-        }
-
         package static let all: [StallPattern] = [128, 512, 2048, 8192, 32768].flatMap { stall in
             [1, 64, 512, 4096, 16384].map { pause in
                 StallPattern(stall: .milliseconds(stall), pause: .milliseconds(pause))

@@ -9,8 +9,6 @@ struct Trace {
     private(set) var lines: [String] = []
     let keepsLines: Bool
 
-    init(keepsLines: Bool) { self.keepsLines = keepsLines }
-
     mutating func fold(_ word: UInt64) {
         hash = FastHash.fold(hash ^ word, 0xd6e8_feb8_6659_fd93) &+ word
     }

@@ -55,14 +55,9 @@ package struct RecoveryPullMessage: DecodablePeerMessage, Equatable {
         for fingerprint in fingerprints ?? [] { body.write(fingerprint) }
         return body.bytes
     }
+}
 
-    init(partition: Partition, cursor: UInt64, digest: PartitionDigest, horizon: PurgeHorizon) {
-        self.partition = partition
-        self.cursor = cursor
-        self.digest = digest
-        self.horizon = horizon
-    }
-
+extension RecoveryPullMessage {
     package init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
         guard let partition = reader.readPartition(),
