@@ -22,7 +22,7 @@ package struct LineMatcher: Sendable {
     /// The lines found in the current document, as a block of `HitLineCodec`.
     private var block: [UInt8] = []
     /// The lines to restore in the hit of the current document.
-    var originals: [OriginalLine]?
+    private var originals: [OriginalLine]?
     /// The search of a document ends once its encoded lines exceed this size. The caller must
     /// truncate or discard such a hit.
     private let maxHitBytes: Int
@@ -238,17 +238,14 @@ package struct LineMatcher: Sendable {
             hit.matches = collector.matches
             return collector.hits < maxHits || collector.pendingContext > 0
         case .matchCounts: unsafe countMatches(in: bytes, &hit)
-        case .lineCounts, .keys: hit.matchingLines = unsafe hits(in: bytes, upTo: maxHits)
+        case .lineCounts, .keys:
+            var lines = HitLineIterator(isInverted: query.options.inverted)
+            hit.matchingLines = unsafe lines.count(in: bytes, upTo: maxHits, &finder)
         case .keysWithoutMatch:
             hit.matchingLines = unsafe hasHit(bytes) ? 0 : 1
             return true
         }
         return hit.matchingLines < maxHits
-    }
-
-    private mutating func hits(in bytes: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
-        var lines = HitLineIterator(isInverted: query.options.inverted)
-        return unsafe lines.count(in: bytes, upTo: limit, &finder)
     }
 
     private mutating func countMatches(

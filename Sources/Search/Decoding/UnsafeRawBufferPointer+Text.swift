@@ -32,7 +32,9 @@ extension UnsafeRawBufferPointer {
                 index += 16
             } else if unsafe self[index].isPrintable {
                 index += 1
-            } else if let (_, length) = unsafe UTF8Decoding.scalar(in: self, at: index) {
+            } else if let (_, length) = unsafe UTF8Decoding.scalar(in: self, at: index),
+                length > 1
+            {
                 index += length
             } else {
                 return false

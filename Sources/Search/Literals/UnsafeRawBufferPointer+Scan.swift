@@ -9,19 +9,14 @@ extension UnsafeRawBufferPointer {
 
     /// Returns the offset of the first line feed in `start..<end`, or `end`.
     func lineFeed(from start: Int, to end: Int) -> Int {
-        unsafe firstNearby(10, from: start, to: end)
-    }
-
-    @inline(__always)
-    private func firstNearby(_ byte: UInt8, from start: Int, to end: Int) -> Int {
         var index = start
-        let wanted = SIMD16<UInt8>(repeating: byte)
+        let wanted = SIMD16<UInt8>(repeating: 10)
         while index + 16 <= end {
             if let lane = unsafe (vector(at: index) .== wanted).firstLane { return index + lane }
             index += 16
         }
         guard index < end, end >= 16 else {
-            while index < end, unsafe self[index] != byte { index += 1 }
+            while index < end, unsafe self[index] != 10 { index += 1 }
             return index
         }
         // The final block overlaps the bytes before `index`.

@@ -185,8 +185,6 @@ struct LazyDFA: Sendable {
         return work.nfaSteps - charged
     }
 
-    mutating func count(bytes: Int) { work.bytes += bytes }
-
     /// Whether states are built so often, relative to the bytes searched, that the NFA simulation
     /// would be faster.
     private var isThrashing: Bool {
@@ -320,7 +318,7 @@ extension LazyDFA {
         }
         lanes.state = states
         lanes.index &+= SIMD4(repeating: 4 * done)
-        count(bytes: 16 * done)
+        work.bytes += 16 * done
         return done < rounds
     }
 

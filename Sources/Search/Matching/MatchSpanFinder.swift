@@ -61,7 +61,7 @@ struct MatchSpanFinder: Sendable {
         var next = Window(range: start..<end, state: dfa.lineEnd)
         while true {
             if next.range.count > dfa.windowLength {
-                let first = unsafe UTF8Reader.boundary(
+                let first = unsafe UTF8Decoding.boundary(
                     in: bytes, near: next.range.upperBound - dfa.windowLength, line: start..<end)
                 next.range = first..<next.range.upperBound
             }

@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// Partitions Unicode scalars into equivalence classes. Scalars in one class belong to the same
 /// sets of an automaton and have the same `CharacterKind`.
 struct ScalarClasses: Sendable {
@@ -39,20 +41,10 @@ struct ScalarClasses: Sendable {
     }
 
     private static func indexes(of set: ScalarSet, in bounds: [UInt32]) -> [Int] {
-        var indexes: [Int] = []
-        var at = 0
-        for range in set.ranges {
-            var high = bounds.count
-            while at < high {
-                let middle = (at + high) / 2
-                if bounds[middle] < range.lowerBound { at = middle + 1 } else { high = middle }
-            }
-            while at < bounds.count, bounds[at] <= range.upperBound {
-                indexes.append(at)
-                at += 1
-            }
+        set.ranges.flatMap { range in
+            let first = bounds.indices.partitionPoint { bounds[$0] < range.lowerBound }
+            return bounds[first...].prefix { $0 <= range.upperBound }.indices
         }
-        return indexes
     }
 
     private func boundIndex(of scalar: UInt32) -> Int {
@@ -84,7 +76,7 @@ struct ScalarClasses: Sendable {
             let scalarClass = Int(ascii[Int(byte)])
             return ClassifiedScalar(scalarClass: scalarClass, kind: kinds[scalarClass], length: 1)
         }
-        guard let (scalar, length) = unsafe UTF8Reader.scalar(in: bytes, at: index, end: end)
+        guard let (scalar, length) = unsafe UTF8Decoding.scalar(in: bytes, at: index, end: end)
         else { return ClassifiedScalar(scalarClass: Self.none, kind: .invalid, length: 1) }
         let scalarClass = Int(classes[boundIndex(of: scalar)])
         return ClassifiedScalar(scalarClass: scalarClass, kind: kinds[scalarClass], length: length)
@@ -108,45 +100,5 @@ struct ScalarClasses: Sendable {
         let last = unsafe classify(in: bytes, at: first, end: index)
         return last.length == index - first
             ? last : ClassifiedScalar(scalarClass: Self.none, kind: .invalid, length: 1)
-    }
-}
-
-/// A strict UTF-8 decoder that rejects overlong encodings, surrogates and values above U+10FFFF.
-enum UTF8Reader {
-    /// Returns `index` if it is a scalar boundary, and otherwise the start of the scalar that
-    /// contains it.
-    static func boundary(
-        in bytes: UnsafeRawBufferPointer, near index: Int, line: Range<Int>
-    ) -> Int {
-        for first in stride(from: index, through: max(line.lowerBound, index - 3), by: -1)
-        where unsafe bytes[first] & 0xc0 != 0x80 {
-            let length = unsafe scalar(in: bytes, at: first, end: line.upperBound)?.length ?? 1
-            return first + length > index ? first : index
-        }
-        return index
-    }
-
-    static func scalar(
-        in bytes: UnsafeRawBufferPointer, at index: Int, end: Int
-    ) -> (scalar: UInt32, length: Int)? {
-        let lead = unsafe bytes[index]
-        let (length, minScalar): (Int, UInt32) =
-            switch lead {
-            case 0..<0x80: (1, 0)
-            case 0xc2...0xdf: (2, 0x80)
-            case 0xe0...0xef: (3, 0x800)
-            case 0xf0...0xf4: (4, 0x1_0000)
-            default: (0, 0)
-            }
-        guard length > 0, index + length <= end else { return nil }
-        guard length > 1 else { return (UInt32(lead), 1) }
-        var scalar = UInt32(lead) & (0x7f >> UInt32(length))
-        for offset in 1..<length {
-            let byte = unsafe bytes[index + offset]
-            guard byte & 0xc0 == 0x80 else { return nil }
-            scalar = scalar << 6 | UInt32(byte & 0x3f)
-        }
-        let isValid = scalar >= minScalar && scalar <= 0x10ffff && scalar & 0xffff_f800 != 0xd800
-        return isValid ? (scalar, length) : nil
     }
 }

@@ -140,7 +140,8 @@ final class LiteralList: Sendable {
     /// Reads a scalar and folds its case. Returns nil at the end, and for invalid UTF-8.
     private func take(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> UInt32? {
         guard offset < bytes.count,
-            let (scalar, length) = unsafe UTF8Reader.scalar(in: bytes, at: offset, end: bytes.count)
+            let (scalar, length) = unsafe UTF8Decoding.scalar(
+                in: bytes, at: offset, end: bytes.count)
         else { return nil }
         offset += length
         return options.ignoresCase ? CaseFolding.least(scalar) : scalar
@@ -152,8 +153,8 @@ final class LiteralList: Sendable {
             guard offset >= 0, offset < bytes.count, unsafe bytes[offset] != 10 else {
                 return .lineEdge
             }
-            let first = unsafe UTF8Reader.boundary(in: bytes, near: offset, line: 0..<bytes.count)
-            let scalar = unsafe UTF8Reader.scalar(in: bytes, at: first, end: bytes.count)?.scalar
+            let first = unsafe UTF8Decoding.boundary(in: bytes, near: offset, line: 0..<bytes.count)
+            let scalar = unsafe UTF8Decoding.scalar(in: bytes, at: first, end: bytes.count)?.scalar
             return scalar.map { UnicodeSets.word.contains($0) ? .word : .nonWord } ?? .invalid
         }
         let end = match.upperBound
