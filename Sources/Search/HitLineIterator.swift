@@ -1,5 +1,5 @@
 /// Iterates over the hit lines of one document: those that match or, in an inverted search, those
-/// that do not. The document may grow by complete lines between calls.
+/// that do not.
 struct HitLineIterator {
     let isInverted: Bool
     /// The start offset of the next line to examine.

@@ -1,8 +1,6 @@
 import GrepvineDistCore
 
 /// Collects the hit lines of one document with their line numbers, match ranges and context lines.
-/// `collect` may be called again with more lines appended to the document, and resumes where it
-/// stopped.
 struct LineCollector {
     /// The lines collected, as a block of `HitLineCodec`.
     var block: [UInt8] = []
@@ -26,7 +24,7 @@ struct LineCollector {
     /// The end offset of the after-context that earlier pages returned.
     private var shownContextEnd = 0
 
-    init(_ query: borrowing GrepQuery, afterLine line: Int = 0, maxBytes: Int = .max) {
+    init(_ query: borrowing GrepQuery, afterLine line: Int = 0, maxBytes: Int) {
         self.maxBytes = maxBytes
         contextBefore = query.contextBefore
         contextAfter = query.contextAfter
@@ -37,7 +35,7 @@ struct LineCollector {
     mutating func collect(
         _ bytes: UnsafeRawBufferPointer, upTo limit: Int, _ finder: inout LineFinder
     ) {
-        if resumeLine > 0, index == 0 { unsafe skipReturnedLines(in: bytes) }
+        if resumeLine > 0 { unsafe skipReturnedLines(in: bytes) }
         let start = index
         while hits < limit, block.count <= maxBytes,
             let line = unsafe hitLines.next(in: bytes, &finder)

@@ -79,7 +79,7 @@ struct ValueDecoder {
     }
 
     /// Decompresses the streams in some bytes. Adjacent streams form one payload, as in gzip.
-    mutating func streams(in bytes: UnsafeRawBufferPointer, depth: Int) -> [Payload] {
+    private mutating func streams(in bytes: UnsafeRawBufferPointer, depth: Int) -> [Payload] {
         if let header = unsafe StreamHeader.lz4Block(in: bytes),
             let payload = unsafe decompress(header, in: bytes)
         {

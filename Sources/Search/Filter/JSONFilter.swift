@@ -109,18 +109,12 @@ package struct JSONFilter: Sendable {
     /// Returns whether the expression holds, or nil if the document is not valid JSON or exceeds a
     /// limit. A text that lacks a required string and resembles JSON gives false without a check.
     ///
-    /// - Parameters:
-    ///   - isFields: Whether the document is a hash or a stream entry. A member that spells a
-    ///     number then compares as one with numbers and with other such members.
-    ///   - mayBeEncoded: False if the document's `ValueForms` are known not to be `encoded`.
+    /// - Parameter isFields: Whether the document is a hash or a stream entry. A member that spells
+    ///   a number then compares as one with numbers and with other such members.
     @inline(__always)
-    package func test(
-        _ document: UnsafeRawBufferPointer, isFields: Bool = false, mayBeEncoded: Bool = true
-    ) -> Bool? {
+    package func test(_ document: UnsafeRawBufferPointer, isFields: Bool = false) -> Bool? {
         if isFields { return unsafe evaluateInFull(document, isFields: true) }
-        if unsafe mayMatch(document, mayBeEncoded: mayBeEncoded) {
-            return unsafe evaluate(document)
-        }
+        if unsafe mayMatch(document) { return unsafe evaluate(document) }
         return unsafe Self.resemblesJSON(document) ? false : evaluate(document)
     }
 

@@ -11,9 +11,6 @@ struct CaseFoldTable: Sendable {
 
     /// The folded value of each byte on its own; zero if that is not printable ASCII.
     let bytes: [UInt8]
-    /// A hash of the table, stored in each index. An index built with another Unicode version must
-    /// not be used.
-    let digest: UInt32
     /// The table in pages of 256 scalars. Page 0 is a placeholder for all ranges without cased
     /// scalars.
     private let pages: [UInt32]
@@ -33,7 +30,6 @@ struct CaseFoldTable: Sendable {
     private init() {
         var pages = [UInt32](repeating: 0, count: 256)
         var pageOfBlock = [UInt16](repeating: 0, count: Int(Self.end >> 8))
-        var digest: UInt32 = 0x811c_9dc5
         for (scalar, canonical) in Self.pairs() {
             let block = Int(scalar >> 8)
             if pageOfBlock[block] == 0 {
@@ -41,11 +37,9 @@ struct CaseFoldTable: Sendable {
                 pages += (0..<256).map { UInt32(block) << 8 | $0 }
             }
             pages[Int(pageOfBlock[block]) << 8 | Int(scalar & 0xff)] = canonical
-            digest = (digest ^ (scalar << 8 ^ canonical)) &* 0x0100_0193
         }
         self.pages = pages
         self.pageOfBlock = pageOfBlock
-        self.digest = digest
         bytes = (0...255).map { (byte: UInt8) -> UInt8 in
             guard byte.isPrintable else { return byte == 0 ? 10 : 0 }
             return (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte) ? byte | 0x20 : byte

@@ -97,7 +97,7 @@
         }
         for field in [
             storedBytes, parts.documents.count / TrigramIndexView.documentBytes,
-            parts.slices.count / TrigramIndexView.sliceBytes, Int(CaseFoldTable.shared.digest),
+            parts.slices.count / TrigramIndexView.sliceBytes,
             textBytes / 8, termBits, writer.layout.hashCount, writer.layout.sharedBytes,
             hasCompressedValues ? 1 : 0,
         ] { parts.header.append(littleEndian: UInt32(clamping: field)) }

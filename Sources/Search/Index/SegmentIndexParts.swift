@@ -1,9 +1,9 @@
 /// The encoded sections of a segment's trigram index. All integers are little-endian, and the
 /// storage layer adds a checksum to each section (docs/reference/file-formats.md).
 package struct SegmentIndexParts: Hashable, Sendable {
-    /// Nine 32-bit fields: bytes covered, the numbers of documents and slices, the digest of the
-    /// case-folding table, an eighth of the covered records' original size, `termBits`,
-    /// `hashCount` and `sharedBytes` of the `SignatureLayout`, and 1 if a value is compressed.
+    /// Eight 32-bit fields: bytes covered, the numbers of documents and slices, an eighth of the
+    /// covered records' original size, `termBits`, `hashCount` and `sharedBytes` of the
+    /// `SignatureLayout`, and 1 if a value is compressed.
     package var header: [UInt8] = []
     /// The records that were live at build time, in key order: a 32-bit offset and 16 bits of
     /// `DocumentAttributes` for each.

@@ -10,7 +10,7 @@ package import GrepvineDistCore
 package struct TrigramIndexView: Sendable {
     static let documentBytes = 6
     static let sliceBytes = 12
-    private static let headerBytes = 36
+    private static let headerBytes = 32
     package static let minRecordBytes = 32
 
     /// The number of segment bytes covered: the segment's length when the index was built.
@@ -25,22 +25,20 @@ package struct TrigramIndexView: Sendable {
     private let documentTable, sliceTable, presentTerms, commonTerms, rows: IndexSection
     let unreadable, partial, opaque: IndexSection
 
-    /// Opens the sections of `SegmentIndexParts.all`. Returns nil if they are inconsistent or were
-    /// built with a different case-folding table.
+    /// Opens the sections of `SegmentIndexParts.all`. Returns nil if they are inconsistent.
     package init?(sections section: (Int) -> IndexSection) {
         let header = section(0)
         guard header.count == Self.headerBytes else { return nil }
         func field(_ number: Int) -> Int { Int(header.uint32(4 * number)) }
-        (segmentBytes, originalBytes) = (field(0), field(4) * 8)
+        (segmentBytes, originalBytes) = (field(0), field(3) * 8)
         (documentCount, blockCount) = (field(1), field(1) + field(2))
-        hasCompressedValues = field(8) != 0
+        hasCompressedValues = field(7) != 0
         layout = SignatureLayout(
-            blockCount: blockCount, termBits: field(5), hashCount: field(6), sharedBytes: field(7))
+            blockCount: blockCount, termBits: field(4), hashCount: field(5), sharedBytes: field(6))
         (documentTable, sliceTable, presentTerms) = (section(1), section(2), section(3))
         (commonTerms, rows, unreadable, partial) = (section(4), section(5), section(6), section(7))
         opaque = section(8)
-        guard field(3) == CaseFoldTable.shared.digest,
-            documentTable.count == documentCount * Self.documentBytes,
+        guard documentTable.count == documentCount * Self.documentBytes,
             sliceTable.count == field(2) * Self.sliceBytes,
             SignatureLayout.termBitRange.contains(layout.termBits),
             SignatureLayout.hashCountRange.contains(layout.hashCount),
