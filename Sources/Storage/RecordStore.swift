@@ -143,9 +143,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     private var bytesPerKey: Int {
-        guard counters.totals.values > 0 else { return 0 }
-        return (liveBytes - counters.totals.tombstoneBytes) / counters.totals.values + index
-            .pageBytes / index.count
+        let totals = counters.totals
+        guard totals.values > 0 else { return 0 }
+        return (liveBytes - totals.tombstoneBytes) / totals.values + index.pageBytes / index.count
     }
 
     var liveBytes: Int { segments.usedBytes - segments.deadBytes }
@@ -313,16 +313,10 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, ifVersion version: Version
     ) -> Bool {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return false }
-        let address = RecordAddress(slot: slot.pointee)
-        let record = segments.bases.record(address)
+        let record = segments.bases.record(RecordAddress(slot: slot.pointee))
         guard record.version == version else { return false }
-        if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
-        versionHistory.insert(versionOf: record)
-        counters.removeFromDigest(record, in: hash.tableNumber)
-        removeFromCounters(record, hash.tableNumber)
-        index.remove(slot, hash)
         let size = record.footprint
-        retire(record, at: address)
+        remove(slot, hash)
         compactInProportion(to: size)
         return true
     }

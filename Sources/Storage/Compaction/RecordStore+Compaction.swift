@@ -520,6 +520,12 @@ extension RecordStore {
     /// Removes the record at `address` if the index still points at it.
     mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
         guard let slot = index.slot(at: address, hash) else { return }
+        remove(slot, hash)
+    }
+
+    /// Removes the record that a slot of the index points at.
+    mutating func remove(_ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash) {
+        let address = RecordAddress(slot: slot.pointee)
         let record = segments.bases.record(address)
         if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
         versionHistory.insert(versionOf: record)

@@ -183,20 +183,20 @@ extension RecordStore {
     /// Appends a metadata record for the node's next boot. The record belongs to no key and is
     /// marked dead at once, so readers never see it. Returns false if there is no space.
     package mutating func persist(metadata value: [UInt8], number: UInt64) -> Bool {
-        value.withUnsafeBytes { value in
-            Self.metadataKey.bytes.withUnsafeBytes { key in
-                let source = RecordWriter.Source(
-                    key: key, version: Version(clock: HybridTimestamp(rawValue: number), origin: 0),
-                    kind: .value, expiry: nil, contentType: .metadataRecord,
-                    partition: Partition(of: Self.metadataKey), value: value)
-                guard let address = segments.append(source.size, mayUseReserve: true) else {
-                    return false
-                }
-                RecordWriter.write(source, at: segments.bases.pointer(address))
-                markDead(address, source.size)
-                return true
+        Self.metadataRecord(value, number: number).withSource { source in
+            guard let address = segments.append(source.size, mayUseReserve: true) else {
+                return false
             }
+            RecordWriter.write(source, at: segments.bases.pointer(address))
+            markDead(address, source.size)
+            return true
         }
+    }
+
+    private static func metadataRecord(_ value: [UInt8], number: UInt64) -> Record {
+        let version = Version(clock: HybridTimestamp(rawValue: number), origin: 0)
+        return Record(
+            key: metadataKey, version: version, contentType: .metadataRecord, value: value)
     }
 
     private static let metadataKey = Key(Array("@n".utf8))
@@ -301,15 +301,10 @@ extension RecordStore {
         let valueLength = range.count - RecordLayout.headerSize - Self.metadataKey.bytes.count - 1
         guard valueLength >= 0, let segmentLog else { return false }
         var bytes = [UInt8](repeating: 0, count: range.count)
-        Self.metadataKey.bytes.withUnsafeBytes { key in
-            [UInt8](repeating: 0, count: valueLength).withUnsafeBytes { value in
-                let source = RecordWriter.Source(
-                    key: key, version: .zero, kind: .value, expiry: nil,
-                    contentType: .metadataRecord,
-                    partition: Partition(of: Self.metadataKey), value: value)
-                bytes.withUnsafeMutableBytes {
-                    RecordWriter.write(source, at: $0.baseAddress.unsafelyUnwrapped)
-                }
+        let padding = Self.metadataRecord(Array(repeating: 0, count: valueLength), number: 0)
+        padding.withSource { source in
+            bytes.withUnsafeMutableBytes {
+                RecordWriter.write(source, at: $0.baseAddress.unsafelyUnwrapped)
             }
         }
         guard segmentLog.patch(persisted.serial, range.lowerBound, with: bytes) else {
