@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 package import GrepvineReplication
+import GrepvineStorage
 
 /// Options for a simulation run. Only `recordsSpans`, which splits batch frames, and
 /// `plantedBug`, a deliberate bug that the checks should catch, change what happens for a seed.
@@ -58,8 +59,11 @@ package enum Simulation {
         faults["failed sync"] = simulator.failedSyncs
         faults["lost message"] = simulator.network.lost
         faults["duplicated message"] = simulator.network.duplicated
-        faults["evicted value"] = simulator.evictions
-        faults["spilled value"] = simulator.spills
+        let evictions = simulator.machines.compactMap {
+            $0.process?.node.store.statistics.evictions
+        }
+        faults["evicted value"] = evictions.reduce(0) { $0 + Int($1.total) }
+        faults["spilled value"] = evictions.reduce(0) { $0 + Int($1.spilled) }
         return SimulationReport(
             seed: seed, violations: simulator.checker.violations + simulator.violations,
             traceHash: simulator.trace.hash, nodes: simulator.plan.nodes,

@@ -36,22 +36,19 @@ struct MembershipCommand: Sendable {
 
     init(_ arguments: some Sequence<String>) throws(UsageError) {
         var arguments = Array(arguments)[...]
-        while let argument = arguments.popFirst() {
-            switch argument {
-            case "--nodes": nodes = try Arguments.numbers(Arguments.value(of: argument, &arguments))
-            case "--seed", "--seeds":
-                seeds = try Arguments.seeds(Arguments.value(of: argument, &arguments))
-            case "--jobs": jobs = try Arguments.count(Arguments.value(of: argument, &arguments))
-            case "--crashes":
-                crashes = try Arguments.number(Arguments.value(of: argument, &arguments))
-            case "--stalling":
-                stalling = try Arguments.numbers(Arguments.value(of: argument, &arguments))
-            case "--seconds":
-                seconds = try Arguments.number(Arguments.value(of: argument, &arguments))
+        while let flag = arguments.popFirst() {
+            func value() throws(UsageError) -> String { try Arguments.value(of: flag, &arguments) }
+            switch flag {
+            case "--nodes": nodes = try Arguments.numbers(value())
+            case "--seed", "--seeds": seeds = try Arguments.seeds(value())
+            case "--jobs": jobs = try Arguments.count(value())
+            case "--crashes": crashes = try Arguments.number(value())
+            case "--stalling": stalling = try Arguments.numbers(value())
+            case "--seconds": seconds = try Arguments.number(value())
             case "--help", "-h": experiment = nil
             default:
-                guard let named = Experiment(rawValue: argument) else {
-                    throw UsageError(text: "unknown argument \(argument)\n\(Self.usage)")
+                guard let named = Experiment(rawValue: flag) else {
+                    throw UsageError(text: "unknown argument \(flag)\n\(Self.usage)")
                 }
                 experiment = named
             }

@@ -21,16 +21,14 @@ struct ReconcileCommand: Sendable {
 
     init(_ arguments: some Sequence<String>) throws(UsageError) {
         var arguments = Array(arguments)[...]
-        while let argument = arguments.popFirst() {
-            switch argument {
-            case "--entries":
-                entries = try Arguments.number(Arguments.value(of: argument, &arguments))
-            case "--differences":
-                differences = try Arguments.numbers(Arguments.value(of: argument, &arguments))
-            case "--seed":
-                seed = try Arguments.seeds(Arguments.value(of: argument, &arguments)).lowerBound
+        while let flag = arguments.popFirst() {
+            func value() throws(UsageError) -> String { try Arguments.value(of: flag, &arguments) }
+            switch flag {
+            case "--entries": entries = try Arguments.number(value())
+            case "--differences": differences = try Arguments.numbers(value())
+            case "--seed": seed = try Arguments.seeds(value()).lowerBound
             case "--help", "-h": isHelp = true
-            default: throw UsageError(text: "unknown argument \(argument)\n\(Self.usage)")
+            default: throw UsageError(text: "unknown argument \(flag)\n\(Self.usage)")
             }
         }
     }

@@ -1,12 +1,13 @@
-import Glibc
+import GrepvineDistCore
 import GrepvineReplication
 import GrepvineSimulation
+import GrepvineTransport
 
 /// Runs one simulation per requested random seed, in parallel. Progress and failures go to stderr,
 /// and the summary goes to stdout.
 struct SimulationRunner {
     private let arguments: Arguments
-    private let startTime = Self.seconds
+    private let startTime = SystemClock.instant()
     private var runs = 0
     private var failures: [UInt64] = []
     private var calls = 0
@@ -65,7 +66,7 @@ struct SimulationRunner {
         if !report.violations.isEmpty { reportFailure(report) }
         if report.violations.isEmpty, arguments.isVerbose { printToStandardError(report.trace) }
         if runs % 50 == 0 {
-            printToStandardError(["\(runs) seeds, \(Self.decimal(Self.seconds - startTime)) s"])
+            printToStandardError(["\(runs) seeds, \(Self.decimal(seconds)) s"])
         }
     }
 
@@ -81,6 +82,7 @@ struct SimulationRunner {
         if !isReplay { printToStandardError(["  replay: \(replayCommand(report.seed))"]) }
     }
 
+    private var seconds: Double { (SystemClock.instant() - startTime) / .seconds(1) }
     private var isReplay: Bool { arguments.seeds.count == 1 }
 
     private func replayCommand(_ seed: UInt64) -> String {
@@ -90,7 +92,6 @@ struct SimulationRunner {
     }
 
     private func summarize() {
-        let seconds = Self.seconds - startTime
         let rate = Double(runs) / max(seconds, 0.001)
         print(
             "\(runs) seeds in \(Self.decimal(seconds)) s (\(Self.decimal(rate))/s),"
@@ -111,12 +112,6 @@ struct SimulationRunner {
 
     private func printToStandardError(_ lines: [String]) {
         for line in lines { StandardError.write(line + "\n") }
-    }
-
-    private static var seconds: Double {
-        var time = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &time)
-        return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
     }
 
     private static func decimal(_ number: Double) -> String {

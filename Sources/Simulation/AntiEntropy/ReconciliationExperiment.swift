@@ -43,16 +43,16 @@ package final class ReconciliationExperiment {
     /// replica, and runs anti-entropy until both are in sync. The records stay, so the data set
     /// grows with each call.
     package func row(differences: Int) -> Row {
-        let before = total()
+        let before = metrics
         for _ in 0..<differences { write(nextWrite(), at: Int.random(in: 0..<2, using: &random)) }
         let (isComplete, time) = runUntilInSync()
-        let after = total()
+        func increase(_ counter: (AntiEntropyMetrics) -> UInt64) -> Int {
+            zip(before, metrics).reduce(0) { $0 + Int(counter($1.1) - counter($1.0)) }
+        }
         return Row(
-            differences: differences, exchanges: after.exchanges - before.exchanges,
-            digestBytes: after.compared - before.compared,
-            sketchBytes: after.sketched - before.sketched,
-            recordBytes: after.records - before.records,
-            time: time, isComplete: isComplete)
+            differences: differences, exchanges: increase(\.exchanges),
+            digestBytes: increase(\.comparedBytes), sketchBytes: increase(\.sketchedBytes),
+            recordBytes: increase(\.sentBytes), time: time, isComplete: isComplete)
     }
 
     private func advance(_ time: Duration) {
@@ -89,22 +89,8 @@ package final class ReconciliationExperiment {
         return (false, .seconds(600))
     }
 
-    /// Anti-entropy counters summed over both replicas.
-    private struct Total {
-        var exchanges = 0
-        var compared = 0
-        var sketched = 0
-        var records = 0
-    }
-
-    private func total() -> Total {
-        simulator.machines.compactMap(\.process).reduce(into: Total()) { sum, process in
-            let repair = process.node.metrics.antiEntropy
-            sum.exchanges += Int(repair.exchanges)
-            sum.compared += Int(repair.comparedBytes)
-            sum.sketched += Int(repair.sketchedBytes)
-            sum.records += Int(repair.sentBytes)
-        }
+    private var metrics: [AntiEntropyMetrics] {
+        simulator.machines.compactMap { $0.process?.node.metrics.antiEntropy }
     }
 
     package static func table(_ rows: [Row]) -> String {

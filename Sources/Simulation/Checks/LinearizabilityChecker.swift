@@ -53,7 +53,7 @@ package struct LinearizabilityChecker {
             if isEnd {
                 guard search.end(call, at: time) else { return call }
             } else {
-                search.begin(call, at: time)
+                search.begin(call)
             }
         }
         return nil
@@ -144,10 +144,8 @@ private struct LinearizationSearch {
     /// have taken effect to reach it.
     private var states: [State: Int] = [State(): 0]
     private var pending: [Int?] = []
-    private var now = 0
 
-    mutating func begin(_ call: Int, at time: Int) {
-        now = time
+    mutating func begin(_ call: Int) {
         if let free = pending.firstIndex(of: nil) {
             pending[free] = call
         } else {
@@ -159,10 +157,9 @@ private struct LinearizationSearch {
     /// Processes the completion of a call. Returns false if the call cannot be linearized from any
     /// state.
     mutating func end(_ call: Int, at time: Int) -> Bool {
-        now = time
         guard let slot = pending.firstIndex(of: call) else { return true }
         let bit = UInt64(1) << UInt64(slot)
-        let available = indeterminateDeletes.count { $0 <= now }
+        let available = indeterminateDeletes.count { $0 <= time }
         var reached: [State: Int] = [:]
         var seen = states
         var frontier = Array(states)
@@ -198,12 +195,10 @@ private struct LinearizationSearch {
                 !isPending(known.after, in: state)
             else { continue }
             switch known.effect {
-            case .read(let value) where value != state.value: continue
-            case .read:
-                next.append((State(value: state.value, linearized: state.linearized | bit), used))
-            case .write(let value):
-                next.append((State(value: value, linearized: state.linearized | bit), used))
+            case .read(let found) where found != state.value: continue
             case .exchange(let found, _) where found != state.value: continue
+            case .read(let value), .write(let value):
+                next.append((State(value: value, linearized: state.linearized | bit), used))
             case .exchange(_, let value):
                 next.append((State(value: value, linearized: state.linearized | bit), used))
             }

@@ -44,8 +44,7 @@ extension Simulator {
     private func holds(_ version: Version, of key: Key, _ machine: SimulatedMachine) -> Bool {
         guard let process = machine.process else { return false }
         return key.bytes.withUnsafeBytes { bytes in
-            let hash = process.node.store.hash(of: bytes, partition: Partition(of: key))
-            let record = process.node.store.find(bytes, hash)
+            let record = process.node.store.find(key)
             if let record, record.version >= version { return true }
             // An owner may rightly lack the version that it acknowledged: the record may since have
             // been evicted, or deleted and its tombstone purged.
@@ -95,20 +94,6 @@ extension Simulator {
         if node.pendingWork != PendingWorkCounts() { return "has pending \(node.pendingWork)" }
         let full = node.peers.all.filter { !$0.outbox.isEmpty }
         return full.isEmpty ? nil : "has unsent frames for \(full[0].name)"
-    }
-
-    /// Number of values that the running processes have spilled to disk.
-    var spills: Int {
-        machines.reduce(0) { sum, machine in
-            sum + Int(machine.process?.node.store.statistics.evictions.spilled ?? 0)
-        }
-    }
-
-    /// Number of values that the running processes have evicted.
-    var evictions: Int {
-        machines.reduce(0) { sum, machine in
-            sum + Int(machine.process?.node.store.statistics.evictions.total ?? 0)
-        }
     }
 
     /// Describes the first partition whose replicas differ, or returns nil if all replicas are in

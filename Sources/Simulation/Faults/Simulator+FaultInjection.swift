@@ -70,23 +70,27 @@ extension Simulator {
         switch fault {
         case .partition: partition()
         case .oneWay: blockOneWay()
-        case .lossy:
-            degradeNetwork { conditions, random in
-                conditions.loss = Double.random(in: 0...0.3, using: &random)
-                conditions.duplication = Double.random(in: 0...0.1, using: &random)
-                conditions.reordering = Double.random(in: 0...0.2, using: &random)
-            }
-        case .slow:
-            degradeNetwork { conditions, random in
-                conditions.longDelayProbability = Double.random(in: 0...0.3, using: &random)
-                conditions.reordering = Double.random(in: 0...0.3, using: &random)
-                conditions.longDelay = .milliseconds(Int64.random(in: 20...2_000, using: &random))
-            }
+        case .lossy, .slow: degradeNetwork(isLossy: fault == .lossy)
         case .crash: crashOne()
         case .pause: pauseOne()
         case .clock: stepClock()
         case .reset: resetOne()
         }
+    }
+
+    private func degradeNetwork(isLossy: Bool) -> FaultScheduleState.HealAction {
+        if isLossy {
+            network.conditions.loss = .random(in: 0...0.3, using: &random)
+            network.conditions.duplication = .random(in: 0...0.1, using: &random)
+            network.conditions.reordering = .random(in: 0...0.2, using: &random)
+        } else {
+            network.conditions.longDelayProbability = .random(in: 0...0.3, using: &random)
+            network.conditions.reordering = .random(in: 0...0.3, using: &random)
+            let delay = Int64.random(in: 20...2_000, using: &random)
+            network.conditions.longDelay = .milliseconds(delay)
+        }
+        log { "network: \(network.conditions)" }
+        return .restoreNetwork
     }
 
     /// The machines that are in service or still running.
@@ -120,14 +124,6 @@ extension Simulator {
     func block(_ links: [(source: Int, target: Int)]) -> FaultScheduleState.HealAction {
         for link in links { network.block(from: link.source, to: link.target) }
         return .unblock(links)
-    }
-
-    private func degradeNetwork(
-        _ change: (inout SimulatedNetwork.Conditions, inout SeededGenerator) -> Void
-    ) -> FaultScheduleState.HealAction? {
-        change(&network.conditions, &random)
-        log { "network: \(network.conditions)" }
-        return .restoreNetwork
     }
 
     /// Crashes a random node, but only while all other nodes are up and recovered. A QUORUM write
@@ -211,10 +207,7 @@ extension Simulator {
     }
 
     private func resetOne() -> FaultScheduleState.HealAction? {
-        let open = machines.compactMap(\.process).flatMap { process in
-            process.links.sorted { $0.key < $1.key }.compactMap(\.value.connection)
-        }
-        guard let connection = open.randomElement(using: &random) else { return nil }
+        guard let connection = connections.randomElement(using: &random) else { return nil }
         log { "reset of \(connection.caller.machine)→\(connection.callee.machine)" }
         sever(connection)
         return .nothing

@@ -33,12 +33,10 @@ final class GossipSimulator {
     let hasStreams: Bool
     /// Called with the observer's index for every membership change that a node detects.
     var onChange: (Int, MemberEvent) -> Void = { _, _ in }
-    private(set) var steps = 0
     private var stalls: [Int: Stall] = [:]
     private var wakes: [Int64]
     private var queue = EventQueue<SimulatedEvent>()
     private var random: SeededGenerator
-    private let indices: [NodeID: Int]
 
     init(_ count: Int, configuration: GossipConfiguration, seed: UInt64, hasStreams: Bool = true) {
         self.configuration = configuration
@@ -48,7 +46,6 @@ final class GossipSimulator {
         bootEpochs = Array(repeating: 0, count: count)
         groups = Array(repeating: 0, count: count)
         wakes = Array(repeating: .max, count: count)
-        indices = Dictionary(uniqueKeysWithValues: (0..<count).map { (Self.id($0), $0) })
     }
 
     static func id(_ index: Int) -> NodeID {
@@ -59,7 +56,7 @@ final class GossipSimulator {
         Address(host: "10.0.\(index / 250).\(index % 250)", port: UInt16(7000 + index))
     }
 
-    func index(of id: NodeID) -> Int? { indices[id] }
+    static func index(of id: NodeID) -> Int { Int(id.low) }
 
     private func membershipUpdate(_ index: Int, _ state: MemberState) -> MembershipUpdate {
         MembershipUpdate(
@@ -194,7 +191,6 @@ extension GossipSimulator {
     }
 
     private func dispatch(_ event: SimulatedEvent) {
-        steps += 1
         switch event {
         case .wake(let index, let time):
             guard wakes[index] == time else { return }
@@ -234,7 +230,8 @@ extension GossipSimulator {
             let target = Int(address.port) - 7000
             queue.add(.datagram(bytes, from: index, to: target), at: now + randomLatency())
         case .stream(let bytes, let peer):
-            guard let target = indices[peer], groups[index] == groups[target] else { return }
+            let target = Self.index(of: peer)
+            guard groups[index] == groups[target] else { return }
             queue.add(.stream(bytes, from: index, to: target), at: now + randomLatency())
         default: break
         }

@@ -60,10 +60,9 @@ package struct StallExperiment {
         cluster.startFormed()
         cluster.run(for: .seconds(15))
         var outcome = Outcome()
-        cluster.onChange = { [unowned cluster] observer, event in
-            guard event.kind == .died, let subject = cluster.index(of: event.member.id)
-            else { return }
-            if subject < stalling {
+        cluster.onChange = { observer, event in
+            guard event.kind == .died else { return }
+            if GossipSimulator.index(of: event.member.id) < stalling {
                 if observer >= stalling { outcome.stalledDeclaredDead += 1 }
             } else {
                 outcome.falsePositives += 1

@@ -45,6 +45,9 @@ final class SimulatedMachine {
 
     var name: String { configuration.name }
 
+    /// Returns the process if it is still the one of this boot.
+    func process(boot: Int) -> SimulatedProcess? { boot == self.boot ? process : nil }
+
     /// Returns how far the wall clock is ahead at `now`, the true time in nanoseconds.
     func clockError(at now: Int64) -> Duration {
         guard drift.rate != 0 else { return skew }
@@ -121,6 +124,11 @@ final class SimulatedProcess {
             if random.oneIn(8) { time += TimeSlice.length }
             return time
         }
+    }
+
+    /// The outgoing connections, in a deterministic order.
+    var connections: [SimulatedConnection] {
+        links.sorted { $0.key < $1.key }.compactMap(\.value.connection)
     }
 }
 

@@ -11,13 +11,17 @@ extension Simulator {
         switch event {
         case .input(let bytes, let session):
             trace.fold(bytes)
-            guard let process = process(of: session) else { return }
+            guard let process = machines[session.machine].process(boot: session.boot) else {
+                return
+            }
             process.node.now = moment(machines[session.machine])
             session.input.append(bytes)
             execute(session, process)
             drainEffects(machines[session.machine])
         case .closed(let session):
-            process(of: session)?.redisSessions.removeAll { $0 === session }
+            machines[session.machine].process(boot: session.boot)?.redisSessions.removeAll {
+                $0 === session
+            }
             let id = session.connection.id
             drive(session.machine, boot: session.boot) { $0.handle(.sessionClosed(id), at: $1) }
         case .output(let bytes, let session): receive(bytes, on: session)
@@ -27,10 +31,6 @@ extension Simulator {
             guard client.pipelineCount == pipeline, !client.pipeline.isEmpty else { return }
             if let session = client.session { abandon(session) }
         }
-    }
-
-    private func process(of session: SimulatedRedisSession) -> SimulatedProcess? {
-        machines[session.machine].boot == session.boot ? machines[session.machine].process : nil
     }
 
     /// Connects a client to a random running node. Returns nil if all nodes are down.

@@ -87,7 +87,7 @@ final class Simulator {
             allowsEviction: plan.evictingMemory != nil)
         checker.evictsOnlyExpiring = plan.evictsOnlyExpiring
         clients = (0..<plan.clients + (plan.hasLedger ? 3 : 0)).map { SimulatedClient(number: $0) }
-        ledger = CoordinationWorkloads(skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1))
+        ledger = CoordinationWorkloads(skew: checker.skew)
         workload = KeyValueWorkload(plan)
         redis = RedisWorkload(plan)
         clusterOperator = SimulatedOperator(plan)
@@ -137,6 +137,9 @@ final class Simulator {
     func log(_ text: () -> String) { trace.log(now, text) }
 
     func count(_ name: String, times: Int = 1) { coverage[name, default: 0] += times }
+
+    /// The outgoing connections of all running nodes.
+    var connections: [SimulatedConnection] { machines.flatMap { $0.process?.connections ?? [] } }
 
     /// Processes all events up to `end`, in nanoseconds, and advances the clock to that time.
     func run(until end: Int64) {
@@ -212,10 +215,7 @@ final class Simulator {
     }
 
     private func wake(_ index: Int, boot: Int) {
-        let machine = machines[index]
-        guard let process = machine.process, boot == machine.boot,
-            process.wakeTime == now
-                || process.wakeTime.map({ $0 < now }) == true
+        guard let process = machines[index].process(boot: boot), process.wakeTime ?? .max <= now
         else { return }
         process.wakeTime = nil
         drive(index) { node, moment in
@@ -386,14 +386,14 @@ extension Simulator {
 
     /// Runs an index task and delivers its result to the node.
     func index(_ index: Int, boot: Int, _ task: TrigramIndexTask) {
-        guard boot == machines[index].boot, machines[index].process != nil else { return }
+        guard machines[index].process(boot: boot) != nil else { return }
         let report = task.run()
         drive(index) { $0.handle(.indexed(report), at: $1) }
         checkPrefixLookup(on: machines[index])
     }
 
     func search(_ index: Int, boot: Int) {
-        guard boot == machines[index].boot, let process = machines[index].process else { return }
+        guard let process = machines[index].process(boot: boot) else { return }
         process.isSearchScheduled = false
         let time = moment(machines[index]).instant
         for report in process.searches.advance(clock: { time }) {
@@ -546,11 +546,7 @@ extension Simulator {
         machine.backlog = []
         checker.recordCrash(index)
         countRareEvents(of: process)
-        for (_, link) in process.links.sorted(by: { $0.key < $1.key }) {
-            guard let connection = link.connection else { continue }
-            connection.isCallerOpen = false
-            queue.add(.closedAtCallee(connection), at: max(now, connection.lastArrival) + 1000)
-        }
+        for connection in process.connections { abandon(connection) }
         // One crash in five also takes down the kernel, so inbound connections are not reset until
         // the machine is back.
         let isSilent = Int.random(in: 0..<5, using: &random) == 0
@@ -598,13 +594,8 @@ extension Simulator {
     }
 
     private func breakConnections(to index: Int) {
-        for machine in machines {
-            guard let process = machine.process else { continue }
-            for (_, link) in process.links.sorted(by: { $0.key < $1.key }) {
-                guard let connection = link.connection, connection.callee.machine == index
-                else { continue }
-                reset(connection)
-            }
+        for connection in connections where connection.callee.machine == index {
+            reset(connection)
         }
     }
 
@@ -660,7 +651,7 @@ extension Simulator {
 
     func connect(_ index: Int, boot: Int, _ peer: NodeID) {
         let machine = machines[index]
-        guard boot == machine.boot, let process = machine.process,
+        guard let process = machine.process(boot: boot),
             let link = process.links[peer], let target = addresses.firstIndex(of: link.address)
         else { return }
         process.links[peer]?.isConnectScheduled = false
@@ -725,8 +716,7 @@ extension Simulator {
 
     private func receiveAtCaller(_ bytes: [UInt8], _ connection: SimulatedConnection) {
         let machine = machines[connection.caller.machine]
-        guard let process = machine.process, connection.caller.boot == machine.boot,
-            connection.isCallerOpen
+        guard let process = machine.process(boot: connection.caller.boot), connection.isCallerOpen
         else { return }
         bytes.withUnsafeBytes { connection.replies.append($0) }
         process.node.now = moment(machine)
@@ -746,8 +736,7 @@ extension Simulator {
 
     private func handleCloseAtCaller(_ connection: SimulatedConnection) {
         let machine = machines[connection.caller.machine]
-        guard let process = machine.process, connection.caller.boot == machine.boot,
-            connection.isCallerOpen
+        guard let process = machine.process(boot: connection.caller.boot), connection.isCallerOpen
         else { return }
         connection.isCallerOpen = false
         let peer = connection.caller.peer
