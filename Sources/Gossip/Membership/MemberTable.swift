@@ -22,12 +22,12 @@ struct MemberRecord: Sendable {
     /// Whether the member is in the topology, and so is never removed from the table.
     var isPinned = false
 
-    init(_ makeUpdate: MembershipUpdate, now: Instant, retry: RetrySchedule) {
-        id = makeUpdate.id
-        name = makeUpdate.name
-        address = makeUpdate.address
-        state = makeUpdate.state
-        versionedMetadata = makeUpdate.versionedMetadata ?? .unknown
+    init(_ update: MembershipUpdate, now: Instant, retry: RetrySchedule) {
+        id = update.id
+        name = update.name
+        address = update.address
+        state = update.state
+        versionedMetadata = update.versionedMetadata ?? .unknown
         since = now
         self.retry = retry
     }
@@ -185,13 +185,13 @@ struct MemberTable: Sendable {
     }
 
     private mutating func addNonAlive(_ id: NodeID) {
-        let index = Self.insertionIndex(of: id, count: nonAlive.count) { nonAlive[$0] }
+        let index = nonAlive.indices.partitionPoint { nonAlive[$0] < id }
         nonAlive.insert(id, at: index)
         revision += 1
     }
 
     private mutating func removeNonAlive(_ id: NodeID) {
-        let index = Self.insertionIndex(of: id, count: nonAlive.count) { nonAlive[$0] }
+        let index = nonAlive.indices.partitionPoint { nonAlive[$0] < id }
         precondition(
             index < nonAlive.count && nonAlive[index] == id,
             "member \(id) is missing from the non-alive list")
@@ -201,12 +201,6 @@ struct MemberTable: Sendable {
 
     /// Returns the index of the first member whose id is not less than `id`.
     func insertionIndex(of id: NodeID) -> Int {
-        Self.insertionIndex(of: id, count: peers.count) { peers[$0].id }
-    }
-
-    private static func insertionIndex(
-        of id: NodeID, count: Int, _ at: (Int) -> NodeID
-    ) -> Int {
-        (0..<count).partitionPoint { at($0) < id }
+        peers.indices.partitionPoint { peers[$0].id < id }
     }
 }

@@ -271,17 +271,10 @@ package struct Membership: Sendable {
     /// The highest protocol version that all live members support, including this node; nil if
     /// there is none. Members whose metadata has not arrived yet are ignored.
     package var commonProtocol: UInt16? {
-        var range: ClosedRange<UInt16>? = nil
-        for peer in table.peers where peer.liveness.isLive && peer.versionedMetadata.version > 0 {
-            let theirs = peer.versionedMetadata.metadata.protocols
-            let (low, high) =
-                range.map {
-                    (max($0.lowerBound, theirs.lowerBound), min($0.upperBound, theirs.upperBound))
-                } ?? (theirs.lowerBound, theirs.upperBound)
-            guard low <= high else { return nil }
-            range = low...high
-        }
-        return range?.upperBound
+        let ranges = table.peers.filter { $0.liveness.isLive && $0.versionedMetadata.version > 0 }
+            .map(\.versionedMetadata.metadata.protocols)
+        guard let highest = ranges.map(\.upperBound).min() else { return nil }
+        return ranges.allSatisfy { $0.contains(highest) } ? highest : nil
     }
 
     /// The number of membership updates waiting to be sent.
@@ -317,18 +310,17 @@ package struct Membership: Sendable {
             isSelf: peer.id == id)
     }
 
-    private var localMember: MemberRecord {
+    private var localMember: MemberRecord { table.peers[localIndex] }
+
+    private var localIndex: Int {
         guard let index = table.index(of: id) else {
             preconditionFailure("node \(id) is missing from its own member table")
         }
-        return table.peers[index]
+        return index
     }
 
     private mutating func updateSelf(_ change: (inout MemberRecord) -> Void) {
-        guard let index = table.index(of: id) else {
-            preconditionFailure("node \(id) is missing from its own member table")
-        }
-        table.update(index, change)
+        table.update(localIndex, change)
     }
 
     /// Returns the earliest pending deadline. It is derived from the current state, so no timer has
@@ -944,9 +936,7 @@ package struct Membership: Sendable {
             receive(heartbeat, size: bytes.count, from: source, now: now, into: &effects)
         case .body(let body):
             guard let datagram = GossipDatagram(body) else { fallthrough }
-            let origin = PacketOrigin(id: datagram.sender.id, address: source, size: bytes.count)
-            statistics.received.count(kind: datagram.message.kind, bytes: bytes.count)
-            receive(datagram, origin, now: now, into: &effects)
+            return receive(datagram, size: bytes.count, from: source, now: now, into: &effects)
         case .corrupt:
             statistics.undecodable += 1
             effects.append(.rejected(.undecodable(from: source)))

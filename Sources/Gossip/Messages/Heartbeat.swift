@@ -17,22 +17,16 @@ package enum Heartbeat: Hashable, Sendable {
         return UInt32(truncatingIfNeeded: folded ^ folded >> 32)
     }
 
-    private var kind: UInt8 {
-        switch self {
-        case .ping: 1
-        case .ack: 2
-        }
-    }
-
     func encode(into writer: inout ByteWriter) {
-        writer.write(kind)
         switch self {
         case .ping(let sender, let nonce, let target, let digest):
+            writer.write(UInt8(1))
             writer.write(sender)
             writer.write(nonce)
             writer.write(target)
             writer.write(digest)
         case .ack(let nonce, let digest):
+            writer.write(UInt8(2))
             writer.write(nonce)
             writer.write(digest)
         }
