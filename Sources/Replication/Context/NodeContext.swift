@@ -65,7 +65,9 @@ package struct NodeContext: ~Copyable {
     package var events: [ComponentEvent] = []
     package var metrics = NodeMetrics()
     package var hotKeys: HotKeySketch
-    var warnings = WarningRateLimits()
+    /// Rate limits for warnings that clients or peers can cause repeatedly.
+    var warnings = LogLimiter<String>()
+    private var peerWarnings = LogLimiter<PeerWarningKey>(interval: .seconds(60))
 
     // Tracing.
     package let spans = SpanRecorder()
@@ -204,14 +206,14 @@ package struct NodeContext: ~Copyable {
 
     /// Logs a warning, rate-limited by event name because clients can trigger it at will.
     package mutating func warn(_ name: String, _ fields: KeyValuePairs<String, LogValue>) {
-        guard warnings.admits(name, now: now.instant) else { return }
+        guard warnings.admit(name, now: now.instant) != nil else { return }
         log(.warning, name, fields)
     }
 
     /// Logs a rate-limited warning about a peer, with the number of occurrences suppressed since
     /// the last one.
     mutating func warn(of warning: PeerWarningKey, _ reason: String? = nil) {
-        guard let suppressed = warnings.admit(warning, now: now.instant) else { return }
+        guard let suppressed = peerWarnings.admit(warning, now: now.instant) else { return }
         var event = LogEvent(.warning, warning.name, ["peer": .text(name(of: warning.peer))])
         if let reason { event.fields.append(.init(name: "reason", value: .text(reason))) }
         if suppressed > 0 {

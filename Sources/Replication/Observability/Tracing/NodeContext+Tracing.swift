@@ -101,7 +101,7 @@ extension NodeContext {
     }
 
     private mutating func log(_ name: String, about span: OpenSpan) {
-        guard warnings.admits(name, now: now.instant) else { return }
+        guard warnings.admit(name, now: now.instant) != nil else { return }
         var event = LogEvent(.info, name, ["operation": .text(span.record.name)])
         if let code = span.record.errorType {
             event.fields.append(.init(name: "code", value: .text(code)))
