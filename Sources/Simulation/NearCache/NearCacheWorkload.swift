@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineStorage
 
 /// The clients' near caches, driven as the Swift client's event loop drives them.
 final class NearCacheWorkload {
@@ -300,10 +301,16 @@ extension NearCacheWorkload {
         }
     }
 
-    /// The cached keys that have no expiry.
+    /// The cached keys that have no expiry. A key that is cached as absent has one while an owner
+    /// still stores its value, which that owner may serve until its own clock reaches the expiry.
     private func lastingKeys(of client: SimulatedNearCache) -> [Key] {
         simulator.workloadKeys.filter { key in
-            client.lookup(key, at: instant).map { $0?.expiry == nil } ?? false
+            guard let hit = client.lookup(key, at: instant) else { return false }
+            if let hit { return hit.expiry == nil }
+            return !simulator.machinesInService.contains { machine in
+                guard let record = machine.process?.node.store.find(key) else { return false }
+                return record.kind == .value && record.expiry != nil
+            }
         }
     }
 
