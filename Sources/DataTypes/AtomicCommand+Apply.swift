@@ -103,4 +103,128 @@ extension AtomicCommand {
             return error.missingChunks.isEmpty ? error.reply : .null
         }
     }
+
+    /// The work of a short command that can take long (docs/design/node.md).
+    package enum Cost {
+        /// The command copies its string, and pads it to at least this many bytes.
+        case rewrite(minSize: Int)
+        /// The command may search all chunks of a list, or a whole document.
+        case search
+    }
+
+    /// The way in which a command's `Cost` follows from its arguments.
+    enum Work { case rewrite, padToRange, padToBit, padToFields, search }
+
+    /// Whether the command can be part of a batch (`init(batching:if:)`).
+    package var isBatchable: Bool {
+        !isScript && !isNoOp && !isCollectionRead && !isCompute && !isBatch && !hasComplexPath
+    }
+
+    /// Whether this is a JSON command that may read its document many times, as a filter, a union
+    /// or a descendant segment can. Like a script, it can be slow on a small value.
+    package var hasComplexPath: Bool {
+        guard let definition, definition.work != nil,
+            definition.access.rule.categories.contains(.json)
+        else { return false }
+        // A write has one path, which its operands follow.
+        let text = arguments.dropFirst().prefix(definition.isWrite ? 1 : .max).joined()
+        let dot = UInt8(ascii: ".")
+        return text.count > 64 || text.contains { "?,".utf8.contains($0) }
+            || zip(text, text.dropFirst()).contains { $0 == (dot, dot) }
+    }
+
+    /// Nil if the sizes of the command and of its reply show its cost.
+    package var cost: Cost? {
+        switch definition?.work {
+        case .rewrite: return .rewrite(minSize: 0)
+        case .padToRange:
+            let count = arguments.last?.count ?? 0
+            return .rewrite(minSize: count == 0 ? 0 : offset(at: 1) + count)
+        case .padToBit: return .rewrite(minSize: offset(at: 1) / 8)
+        case .padToFields:
+            // The offset follows SET or INCRBY and a type.
+            let writes = arguments.indices.filter {
+                ["set", "incrby"].contains(
+                    String(decoding: arguments[$0], as: UTF8.self).lowercased())
+            }
+            return .rewrite(minSize: writes.map { offset(at: $0 + 2) / 8 }.max() ?? 0)
+        case .search: return .search
+        case nil: return nil
+        }
+    }
+
+    /// Parses an offset. `#N` counts fields of the type that precedes it, as in BITFIELD.
+    private func offset(at index: Int) -> Int {
+        func number(_ text: [UInt8]) -> Int { Int(max(0, min(Int64(decimal: text) ?? 0, 1 << 30))) }
+        guard index < arguments.count else { return 0 }
+        let text = arguments[index]
+        guard text.first == UInt8(ascii: "#") else { return number(text) }
+        return number(Array(text.dropFirst())) * number(Array(arguments[index - 1].dropFirst()))
+    }
+}
+
+/// Classifies commands by whether they add data, which decides whether a full node accepts them
+/// (docs/design/storage.md).
+extension AtomicCommand {
+    /// The effect of a command on the amount of data under its key.
+    package enum Growth: Sendable {
+        /// The command reads, removes data or changes the key's expiry.
+        case never
+        case possible
+        /// The command is a script or a mixed batch, so only its result shows the effect.
+        case unknown
+    }
+
+    package var growth: Growth {
+        guard let commands = batchedCommands else {
+            if let change = mutation?.change {
+                return change == .delete || change == .expire ? .never : .possible
+            }
+            let traits = definition?.traits ?? []
+            if isNoOp || traits.contains(.removes) || !mayWrite { return .never }
+            return isScript || traits.contains(.mayRemove) ? .unknown : .possible
+        }
+        guard let first = commands.first else { return .never }
+        let growth = first.growth
+        return commands.allSatisfy { $0.growth == growth } ? growth : .unknown
+    }
+
+    /// The commands of a batch (`init(batching:if:)`); nil for any other command.
+    package var batchedCommands: [AtomicCommand]? {
+        guard isBatch else { return nil }
+        var commands: [AtomicCommand] = []
+        var rest = arguments.dropFirst(2)
+        while let text = rest.popFirst(), let count = Int64(decimal: text), count > 0 {
+            let command = AtomicCommand(Array(rest.prefix(Int(count))))
+            // A nested batch is a syntax error.
+            guard !command.isBatch else { break }
+            commands.append(command)
+            rest = rest.dropFirst(Int(count))
+        }
+        return commands
+    }
+}
+
+extension StoredValue {
+    /// The amount of data in the value and its chunks, for comparing two versions of it. A stream
+    /// entry counts extra, because removing one leaves metadata that can be longer than the entry.
+    package var dataSize: Int {
+        totalSize + (contentType.unchunked == .stream ? 128 * elementCount : 0)
+    }
+
+    private static let countCommands = Dictionary(
+        uniqueKeysWithValues: AtomicCommand.commands.filter { $0.elements == .count }.map {
+            ($0.collection, AtomicCommand($0.name))
+        })
+
+    /// The number of elements of a collection, which needs none of its chunks; 1 for a string.
+    var elementCount: Int {
+        guard let command = Self.countCommands[contentType.unchunked] else { return 1 }
+        var value: StoredValue? = self
+        let context = AtomicCommand.Context(now: WallTime(milliseconds: 0), maxValueSize: .max)
+        guard case .integer(let count) = command.apply(to: &value, context) else {
+            return 1
+        }
+        return Int(count)
+    }
 }

@@ -15,7 +15,7 @@ final class HTTPExchange {
     var isThrottled = false
     private(set) var body: HTTPBodyReader
     /// When the request, including its body, had been read completely.
-    private(set) var receivedAt: Instant?
+    private var receivedAt: Instant?
     /// Responses of the node up to this number belong to earlier requests of the connection.
     let previousNumber: UInt64
     /// Whether the connection closes after the response.
@@ -177,5 +177,21 @@ final class HTTPExchange {
 
     private func updateKeepAlive() {
         call.canKeepAlive = !isLast && !owesContinue && body.canDiscard
+    }
+
+    /// The index in `HTTPRoute.table` of each route, and whether its requests are timed. The
+    /// response of a grep or a change feed is a stream, and an MCP call may wait for changes.
+    private static let operations = Dictionary(
+        uniqueKeysWithValues: HTTPRoute.table.enumerated().map { number, route in
+            let untimed = HTTPRoute.grep + HTTPRoute.changes + HTTPRoute.mcp
+            return (route.name, (number, !untimed.contains { $0.name == route.name }))
+        })
+
+    /// Notes this finished request for the metrics.
+    func add(to answered: inout AnsweredRequests) {
+        // A missing key is a miss, not an error.
+        if let problem, problem.status != 404 { answered.addError(problem.code) }
+        guard let (number, isTimed) = route.flatMap({ Self.operations[$0.name] }) else { return }
+        answered.add(number, startedAt: (isTimed ? receivedAt : nil) ?? AnsweredRequests.untimed)
     }
 }

@@ -6,7 +6,7 @@ package import GrepvineDistCore
 /// a slice of a large one.
 ///
 /// The index is read in place and every number is checked before use, so corrupt bytes at worst
-/// yield wrong candidates. Checksums are the responsibility of the storage layer.
+/// yield wrong candidates.
 package struct TrigramIndexView: Sendable {
     static let documentBytes = 6
     static let sliceBytes = 12

@@ -1,6 +1,8 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineScan
 import GrepvineStorage
 
 /// Checks invariants of the cluster's internal state, and the results of greps.
@@ -231,6 +233,165 @@ extension Simulator {
                         "grep \(call): found a value that was never written to \(hit.key)")
                 }
             }
+        }
+    }
+
+    /// Checks that a lookup by prefix in a node's segments finds the same values as its key index.
+    func checkPrefixLookup(on machine: SimulatedMachine) {
+        let starts = workload.keys.prefix(8).map { Array($0.bytes.prefix(2)) }
+        guard let process = machine.process, let prefixes = KeyPrefixes(starts) else { return }
+        var lookup = PrefixLookup(prefixes, budget: 1 << 24)
+        guard let found = lookup.run(in: process.node.store) else { return }
+        var expected: [RecordView] = []
+        _ = process.node.store.scan { record in
+            if starts.contains(where: { record.key.starts(with: $0) }) { expected.append(record) }
+            return true
+        }
+        // While a segment is being spilled, the key index points to stubs of its records.
+        func values(_ records: some Sequence<RecordView>) -> [String] {
+            records.filter { !$0.isTombstone }.map { "\(Array($0.key)) \($0.version)" }.sorted()
+        }
+        if values(found.joined()) != values(expected) {
+            violations.append("a lookup by prefix on \(machine.name) differs from its key index")
+        }
+    }
+}
+
+/// Checks that chunks have the lifetime of their collection (docs/design/data-types.md).
+extension Simulator {
+    /// Waits until every live root on every node has all of its chunks and no other chunk remains.
+    /// The wait covers the chunks of failed writers, which only a periodic scan collects.
+    func checkChunks() {
+        guard plan.hasLedger || plan.hasRedisClients else { return }
+        let end = now + 60 * Self.second
+        while let mismatch = machines.lazy.compactMap(chunkMismatch).first {
+            guard now < end else { return violations.append("chunks: \(mismatch)") }
+            run(until: now + Self.second)
+        }
+    }
+
+    /// Describes a collection whose stored chunks differ from those that its root lists. Scans the
+    /// records, because the store's own directory of chunks could be wrong.
+    private func chunkMismatch(on machine: SimulatedMachine) -> String? {
+        guard let process = machine.process else { return nil }
+        let time = process.node.now.wall
+        var (listed, stored): (Set<Key>, Set<Key>) = ([], [])
+        for partition in Partition.all where process.node.store.digest(of: partition) != .empty {
+            _ = process.node.store.scan(in: partition) { view in
+                guard view.isLive(at: time) else { return true }
+                if view.contentType.isChunk { stored.insert(Key(Array(view.key))) }
+                guard view.contentType.isChunked else { return true }
+                let root = view.record
+                for name in ChunkedList.names(in: root.value) {
+                    listed.insert(InternalKey.chunk(name, of: root.key))
+                }
+                return true
+            }
+        }
+        guard let chunk = listed.symmetricDifference(stored).min() else { return nil }
+        let collection = InternalKey.parseChunk(chunk.bytes)?.collection ?? chunk
+        return listed.contains(chunk)
+            ? "\(machine.name) lacks a chunk of \(collection)"
+            : "\(machine.name) has an unreferenced chunk of \(collection)"
+    }
+
+    /// Whether some owner stores the key as a chunked collection.
+    func isChunked(_ key: Key) -> Bool {
+        machines.compactMap(\.process).contains {
+            $0.node.store.find(key)?.contentType.isChunked ?? false
+        }
+    }
+}
+
+/// Runs and checks the compression of values (docs/design/storage.md).
+extension Simulator {
+    func compress(_ index: Int, boot: Int, _ job: CompressionJob) {
+        drive(index, boot: boot) { $0.handle(.compressed(job.run()), at: $1) }
+        if compressionRandom.oneIn(32) { checkCompression(on: machines[index]) }
+    }
+
+    /// Returns a stored record as it was written. An unreadable record is a violation.
+    func original(of view: RecordView, in process: SimulatedProcess) -> Record {
+        if let original = process.node.store.original(of: view) { return original.record }
+        let key = Key(Array(view.key))
+        violations.append("\(process.node.configuration.name) cannot read its value of \(key)")
+        return .tombstone(key, view.version)
+    }
+
+    /// Checks that every compressed record decodes, and that the statistics match the records.
+    func checkCompression(on machine: SimulatedMachine) {
+        guard plan.hasCompression, let process = machine.process else { return }
+        let statistics = process.node.store.statistics
+        var found = statistics.compression
+        (found.values, found.savedBytes) = (0, 0)
+        _ = process.node.store.scan { view in
+            guard view.isCompressed else { return true }
+            _ = original(of: view, in: process)
+            found.values += 1
+            found.savedBytes += view.originalSize - view.size
+            if view.isStub { count("compression with spilling") }
+            if view.contentType.isChunk { count("compression with chunks") }
+            return true
+        }
+        if found != statistics.compression {
+            violations.append("\(machine.name) reports \(statistics.compression) but has \(found)")
+        }
+        if found.dictionaries > 0 { countIfCompressed("dictionary", on: machine) }
+        if found.inlineBytes > 0 { countIfCompressed("waiting write", on: machine) }
+        if statistics.evictions.total > 0 { countIfCompressed("eviction", on: machine) }
+    }
+
+    /// Counts an event in the coverage if the machine holds compressed values.
+    func countIfCompressed(_ event: String, on machine: SimulatedMachine) {
+        guard plan.hasCompression, let process = machine.process else { return }
+        if process.node.store.statistics.compression.values > 0 {
+            count("compression with \(event)")
+        }
+    }
+}
+
+/// Checks the spans of a run with `SimulationOptions.recordsSpans`.
+extension Simulator {
+    /// Makes a new process trace every request, without using the run's random numbers.
+    func startTracing(_ machine: SimulatedMachine) {
+        guard recordsSpans else { return }
+        let seed = FastHash.fold(
+            plan.seed ^ 0x9e37_79b9_7f4a_7c15,
+            UInt64(machine.index) << 32 ^ UInt64(machine.boot) ^ 0xd1b5_4a32_d192_ed03)
+        machine.process?.node.context.startTracing(seed: seed)
+    }
+
+    func collectSpans(of process: SimulatedProcess) {
+        guard process.node.context.spans.finishedCount > 0 else { return }
+        spans += process.node.context.spans.takeFinished().map { $0.finished(wallOffset: 0) }
+    }
+
+    /// Takes the open spans of a process that crashes too, so that their children have parents.
+    func stopTracing(_ process: SimulatedProcess) {
+        process.node.context.spans.endAll()
+        collectSpans(of: process)
+    }
+
+    /// Checks that no span stays open in an idle cluster, and that each parent is in the trace.
+    func checkSpans() {
+        guard recordsSpans else { return }
+        wait(until: "all spans to end", atMost: 70) { simulator in
+            simulator.machines.allSatisfy { $0.process?.node.context.spans.openCount ?? 0 == 0 }
+        }
+        for process in machines.compactMap(\.process) { stopTracing(process) }
+        var traces: [UInt64: UInt128] = [:]
+        for span in spans {
+            count("span \(span.name)")
+            if let type = span.attributes["error.type"], case .string(let code) = type {
+                count("span error \(code)")
+            }
+            if traces.updateValue(span.traceID, forKey: span.spanID) != nil {
+                violations.append("the span \(span.name) was recorded twice")
+            }
+        }
+        for span in spans {
+            guard let parent = span.parentSpanID, traces[parent] != span.traceID else { continue }
+            violations.append("the span \(span.name) has no parent in its trace")
         }
     }
 }

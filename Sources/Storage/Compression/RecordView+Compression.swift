@@ -4,7 +4,7 @@ import GrepvineDistCore
 /// bits each, and then an LZ4 block. A stub keeps the two numbers.
 extension RecordView {
     static let compressionHeaderSize = 6
-    static let maxCompressibleLength = 1 << 24 - 1
+    private static let maxCompressibleLength = 1 << 24 - 1
     private static let minCompressibleLength = 24
 
     /// Whether the value must be read through a `RecordDecompressor`.

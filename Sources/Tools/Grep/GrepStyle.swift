@@ -1,3 +1,5 @@
+import GrepvineReports
+
 /// The output options of `grep`, which correspond to ripgrep's flags.
 struct GrepStyle: Hashable, Sendable {
     /// The kind of output printed for each matching document.
@@ -18,38 +20,38 @@ struct GrepStyle: Hashable, Sendable {
     var showsKeys = true
     /// Prints each key once, above its lines (`--heading`).
     var heading = false
-    var lineNumbers = false
+    private(set) var lineNumbers = false
     /// Prints the 1-based byte column of the first match on each line (`--column`).
-    var columns = false
+    private(set) var columns = false
     /// Prints the byte offset in the document of each line, or of each match with `onlyMatching`.
-    var offsets = false
+    private(set) var offsets = false
     /// Prints the time of each document's last write (`--timestamps`).
     var timestamps = false
     var color = false
     /// Prints only the matched text, one match per line (`-o`).
-    var onlyMatching = false
+    private(set) var onlyMatching = false
     /// Prints a line once for each match in it (`--vimgrep`).
-    var perMatch = false
+    private(set) var perMatch = false
     /// Removes leading whitespace from lines (`--trim`).
-    var trims = false
+    private(set) var trims = false
     /// Whether context lines were requested, in which case groups of lines are separated.
     var hasContext = false
     /// Lines longer than this many bytes are omitted (`--max-columns`).
-    var maxColumns: Int?
+    private(set) var maxColumns: Int?
     /// Prints the beginning of lines longer than `maxColumns` instead of omitting them.
     var previewsLongLines = false
     /// Prints a NUL byte after each key instead of the usual separator (`--null`).
-    var endsKeysWithNUL = false
+    private(set) var endsKeysWithNUL = false
     var endsLinesWithCRLF = false
-    var statistics = false
+    private(set) var statistics = false
     /// Whether hits are only counted for the statistics (`--quiet` with `--stats`).
-    var omitsHits = false
+    private(set) var omitsHits = false
     /// Whether a line with a NUL byte (an element of a collection) is replaced by a notice.
     var hidesBinaryLines = false
     /// Whether a line that is not ordinary text is printed as a `BinaryExcerpt`.
     var escapesBinaryLines = false
     /// Whether a heading, a listed key or a count is followed by the encodings of its hit.
-    var showsEncodings = false
+    private(set) var showsEncodings = false
     var matchSeparator = Array(":".utf8)
     var contextFieldSeparator = Array("-".utf8)
     /// The separator between non-adjacent groups of lines; nil for none.
@@ -60,4 +62,68 @@ struct GrepStyle: Hashable, Sendable {
     var showsMatches: Bool { color || columns || onlyMatching || perMatch || statistics }
 
     var lineEnd: [UInt8] { endsLinesWithCRLF ? [0x0d, 0x0a] : [0x0a] }
+}
+
+extension GrepStyle {
+    /// Builds the style from the command's flags. `GrepCommandOptions` sets the output format
+    /// afterwards.
+    init(_ values: ResolvedSettings, _ console: Console) {
+        self.init()
+        let isTerminal = console.output.isTerminal
+        let isPretty = values[.pretty]
+        perMatch = values[.vimgrep]
+        columns = values[.column] ?? perMatch
+        heading = !perMatch && (values[.heading] ?? (isTerminal || isPretty))
+        lineNumbers =
+            values[.lineNumber] ?? (isTerminal || isPretty || columns || perMatch)
+        color = console.usesColor(values[.color], evenOffTerminal: isPretty)
+        onlyMatching = values[.onlyMatching]
+        offsets = values[.byteOffset]
+        timestamps = values.isGiven(.grep(.timestamps))
+        trims = values[.trim]
+        statistics = values[.stats]
+        omitsHits = values[.stats] && values[.quiet]
+        showsKeys = !values[.noFilename] && values[.withFilename] != false
+        endsKeysWithNUL = values[.null]
+        showsEncodings = (isTerminal || isPretty) && !endsKeysWithNUL
+        endsLinesWithCRLF = values[.crlf]
+        maxColumns = values[.maxColumns]
+        previewsLongLines = values[.maxColumnsPreview]
+        setSeparators(values)
+    }
+
+    private mutating func setSeparators(_ values: ResolvedSettings) {
+        if let separator = values[.fieldMatchSeparator] {
+            matchSeparator = Self.unescaped(separator.bytes)
+        }
+        if let separator = values[.fieldContextSeparator] {
+            contextFieldSeparator = Self.unescaped(separator.bytes)
+        }
+        if let separator = values[.contextSeparator] {
+            groupSeparator = Self.unescaped(separator.bytes)
+        }
+        if values[.noContextSeparator] { groupSeparator = nil }
+    }
+
+    /// Expands `\t`, `\n`, `\r`, `\0`, `\\` and `\xHH` as ripgrep does, and leaves other sequences
+    /// unchanged.
+    static func unescaped(_ text: [UInt8]) -> [UInt8] {
+        var bytes: [UInt8] = []
+        var rest = text[...]
+        let escapes: [Unicode.Scalar: UInt8] = ["t": 9, "n": 10, "r": 13, "0": 0, "\\": 92]
+        while let byte = rest.popFirst() {
+            let letter = byte == UInt8(ascii: "\\") ? rest.first.map { Unicode.Scalar($0) } : nil
+            let digits = String(decoding: rest.dropFirst().prefix(2), as: UTF8.self)
+            if let letter, let value = escapes[letter] {
+                bytes.append(value)
+                rest.removeFirst()
+            } else if letter == "x", digits.utf8.count == 2, let value = UInt8(digits, radix: 16) {
+                bytes.append(value)
+                rest.removeFirst(3)
+            } else {
+                bytes.append(byte)
+            }
+        }
+        return bytes
+    }
 }
