@@ -1,5 +1,4 @@
-/// The encoded sections of a segment's trigram index. All integers are little-endian, and the
-/// storage layer adds a checksum to each section (docs/reference/file-formats.md).
+/// The encoded sections of a segment's trigram index. All integers are little-endian.
 package struct SegmentIndexParts: Hashable, Sendable {
     /// Eight 32-bit fields: bytes covered, the numbers of documents and slices, an eighth of the
     /// covered records' original size, `termBits`, `hashCount` and `sharedBytes` of the
