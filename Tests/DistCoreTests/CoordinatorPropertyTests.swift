@@ -132,6 +132,7 @@ struct CoordinatorPropertyTests {
             switch step {
             case .wait: break
             case .send(let requests): pending += requests.map(Pending.request)
+            case .reconcile: handle(read.abortOnConflict())
             case .readRepair(let reply, let owners):
                 #expect(reply.record(of: "k") != nil)
                 pending += owners.map { Pending.writeBack(reply.version, $0) }

@@ -94,7 +94,7 @@ struct LazyReadCoordinator {
         switch step {
         case .wait: return .wait
         case .send(let requests): return .send(requests)
-        case .readRepair: return .fallBack
+        case .readRepair, .reconcile: return .fallBack
         case .finish(let outcome):
             guard case .entry(let entry) = general[0].clientResponse(outcome, of: key) else {
                 return .fallBack

@@ -30,6 +30,9 @@ package struct ReadCoordinator: Sendable {
         /// Send the reply's record to these replicas, and report each result with
         /// `repairCompleted`.
         case readRepair(ReplicaReadReply, to: [NodeID])
+        /// The newest record is below the purge horizon of other replicas, so only anti-entropy can
+        /// copy it there (rule T3). Call `abortOnConflict` when it is time to read again.
+        case reconcile
         case finish(Outcome)
     }
 
@@ -93,10 +96,11 @@ package struct ReadCoordinator: Sendable {
         case none, waiting, done, failed
     }
 
-    /// The stage of the read: collecting replies, blocking read repair, or finished.
+    /// The stage of the read. While it is reconciling, it waits for anti-entropy.
     enum Phase: Equatable {
         case collecting
         case repairing(ReplicaReadReply)
+        case reconciling
         case finished
     }
 
@@ -203,10 +207,10 @@ package struct ReadCoordinator: Sendable {
 
     /// Fails a Paxos proposer's read with a conflict if a replica has promised the key to another
     /// ballot. Called when the replica queried in its place is slow, so that the proposer can
-    /// retry.
+    /// retry. A read that waits for anti-entropy ends in the same way.
     package mutating func abortOnConflict() -> Step {
-        guard phase == .collecting, replicas.contains(where: { $0.failure == .refused(.conflict) })
-        else { return .wait }
+        let isRefused = replicas.contains { $0.failure == .refused(.conflict) }
+        guard phase == .reconciling || phase == .collecting && isRefused else { return .wait }
         return finish(.failed(quorumFailure(.conflict)))
     }
 
@@ -277,7 +281,7 @@ package struct ReadCoordinator: Sendable {
 
     mutating func nextStep() -> Step {
         switch phase {
-        case .finished: .wait
+        case .reconciling, .finished: .wait
         case .repairing(let reply): nextRepairStep(reply)
         case .collecting:
             if validReplies < needed {
@@ -382,11 +386,12 @@ package struct ReadCoordinator: Sendable {
         guard shortage > 0 else { return .wait }
         let next = voters.indices.filter { replicas[$0].canRepair(version) }
         guard next.count >= shortage else {
-            // A version below a replica's purge horizon reaches it when the owners reconcile (rule
-            // T3). The caller starts again after a conflict.
-            let reconciling = voters.count { $0.repairState == .failed && $0.tooOld == version }
-            let canRetry = next.count + reconciling >= shortage
-            return finish(.failed(quorumFailure(canRetry ? .conflict : .unavailable)))
+            let behind = voters.count { $0.repairState == .failed && $0.tooOld == version }
+            guard next.count + behind >= shortage else {
+                return finish(.failed(quorumFailure(.unavailable)))
+            }
+            phase = .reconciling
+            return .reconcile
         }
         return startRepair(reply, to: Array(next.prefix(shortage)))
     }

@@ -249,6 +249,13 @@ package struct ReadPath: ~Copyable {
         case .send(let requests): sendRequests(requests, for: id, &context, &replica)
         case .readRepair(let reply, let owners):
             repairBeforeReply(reply, to: owners, for: id, &context)
+        case .reconcile:
+            guard let read = generalPath[id] else { return }
+            context.markDirty(read.partition)
+            // A plain read waits for its retry timer. A round's promise would block the copy.
+            if !read.waitsForPromises, let step = generalPath[id]?.coordinator.abortOnConflict() {
+                proceed(id, step, &context, &replica)
+            }
         case .finish(let outcome):
             guard let read = generalPath.removeValue(forKey: id) else { return }
             bytesHeld -= read.bytes
@@ -306,7 +313,7 @@ package struct ReadPath: ~Copyable {
     ) {
         var failure: Response?
         if case .failed(let quorumFailure) = outcome {
-            // The key is still locked, or its owners are reconciling.
+            // The read has already waited, for a lock or for anti-entropy.
             if quorumFailure.code == .conflict, read.waitsForPromises, !read.isOverdue(context) {
                 return restart(read, &context, &replica)
             }

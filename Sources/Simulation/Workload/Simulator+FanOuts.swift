@@ -178,7 +178,7 @@ extension Simulator {
         switch step {
         case .wait: break
         case .send(let requests): sendReads(requests, of: fanOut)
-        case .readRepair: fallBack(fanOut)
+        case .readRepair, .reconcile: fallBack(fanOut)
         case .finish(let outcome):
             guard let response = fanOut.read?.clientResponse(outcome, of: fanOut.key) else {
                 return fallBack(fanOut)

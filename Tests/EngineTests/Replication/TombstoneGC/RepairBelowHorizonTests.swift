@@ -29,11 +29,15 @@ struct RepairBelowHorizonTests {
         return cluster
     }
 
-    @Test("a read does not return a value that no majority stores (R2)")
-    func readFails() {
+    @Test("a read waits until a majority stores the value (R2)")
+    func readWaits() {
         let cluster = divergedCluster()
         cluster.isolated = []
-        #expect(cluster.call([["GET", "k"]]).reply.hasPrefix("-NOREPLICAS"))
+        var reply = cluster.call([["GET", "k"]]).reply
+        #expect(reply == "")
+        cluster.run(for: .seconds(4)) { reply += cluster.call([]).reply }
+        #expect(reply == "$3\r\nnew\r\n")
+        #expect((0..<3).count { cluster.value(of: "k", at: $0) == "new" } >= 2)
     }
 
     private func abandonPromise(on test: TestNode) {
@@ -47,7 +51,7 @@ struct RepairBelowHorizonTests {
         #expect(promised != nil)
     }
 
-    @Test("commands that keep failing on the key do not keep its promise open (C4)")
+    @Test("commands that are retried on the key do not keep its promise open (C4)")
     func promiseEndsUnderLoad() {
         let cluster = divergedCluster()
         let stopped = cluster.nodes[2].node.id
@@ -57,7 +61,7 @@ struct RepairBelowHorizonTests {
         cluster.run(for: .seconds(7)) {
             replies.append(cluster.call([["APPEND", "k", "."]]).reply)
         }
-        #expect(replies.contains { $0.hasPrefix("-NOREPLICAS") }, "\(Set(replies))")
+        #expect(!replies.contains { $0.contains("-") }, "\(Set(replies))")
         #expect(cluster.value(of: "k", at: 0)?.hasPrefix("new.") == true)
     }
 
