@@ -51,7 +51,9 @@ enum ImportGraph {
         "grepvine": nodeModules.union(system).union(["GrepvineTools"])
             .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer", "CCurl", "CZlib"])
             .union(["CWebConsole", "Foundation", "FoundationEssentials"]),
-        "grepvine-sim": core.union(["GrepvineSimulation", "GrepvineReplication", "Glibc", "Darwin"]
+        "grepvine-sim": core.union([
+            "GrepvineSimulation", "GrepvineReplication", "GrepvineTransport", "Glibc", "Darwin",
+        ]
         ),
     ]
 
