@@ -634,7 +634,7 @@ extension Node {
         keyspaceQueries.linkDown(peer, &context, replica)
         journalService.linkDown(peer, &context)
         feeds.linkDown(peer)
-        keyring.stopWaiting(for: peer, &context)
+        keyring.linkDown(peer, &context)
         statusQueries.linkDown(peer, &context)
         pubSub.linkDown(peer, &context)
         recovery.startPulls(&context, replica)

@@ -220,8 +220,12 @@ extension KeyringSync {
         _ = offer(to: peer, context.nextID(), &context)
     }
 
+    package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+        stopWaiting(for: peer, &context)
+    }
+
     /// Stops waiting for a peer that has replied or disconnected.
-    package mutating func stopWaiting(for peer: NodeID, _ context: inout NodeContext) {
+    private mutating func stopWaiting(for peer: NodeID, _ context: inout NodeContext) {
         for id in queries.keys.sorted()
         where queries[id]?.waiting.contains(peer) == true {
             queries[id]?.waiting.removeAll { $0 == peer }
