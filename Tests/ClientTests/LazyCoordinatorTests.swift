@@ -44,7 +44,7 @@ struct LazyCoordinatorTests {
         switch step {
         case .wait: .wait
         case .send(let requests): .send(requests)
-        case .readRepair: .fallBack
+        case .readRepair, .reconcile: .fallBack
         case .finish(let outcome):
             if case .entry(let entry) = read.clientResponse(outcome, of: key) {
                 .finish(entry)
