@@ -20,7 +20,7 @@ PREFIX ?= /usr/local
 # Package.swift then treats warnings as errors, and inlines the client's modules too.
 export WARNINGS_AS_ERRORS = 1
 export INLINE_GREPVINE_CLIENT = 1
-# The optimised tests and the simulator need the planted bugs. Only `make dist` omits them.
+# The optimised tests and the simulator need the planted bugs. `dist` and `install` omit them.
 export PLANTED_BUGS = 1
 export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
@@ -47,7 +47,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 .DEFAULT_GOAL := help
 .PHONY: help deps build release install release-all test thorough-test lint format sim model fuzz \
 	check demo dist system-test docs bench dashboard grep-parity portable-test race-build \
-	release-check clean
+	release-check dist-binary clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
@@ -68,13 +68,15 @@ release-all: deps
 	@Scripts/build.sh "all optimised products" $(RELEASE_FLAGS) \
 		--explicit-target-dependency-import-check error
 
-install: release ## install the binary, manual page and shell completions under PREFIX
-	Scripts/install.sh "$(RELEASED)/grepvine" "$(DESTDIR)$(PREFIX)"
-
-dist: deps ## build the release archive, the Debian package and their checksums in dist/
-	@Scripts/install-packages.sh binutils dpkg-dev libdeflate-tools
+dist-binary: deps
 	@PLANTED_BUGS=0 Scripts/build.sh "the binary without planted bugs" $(RELEASE_FLAGS) \
 		--scratch-path .build/dist --product grepvine
+
+install: dist-binary ## install the binary, manual page and shell completions under PREFIX
+	Scripts/install.sh .build/dist/release/grepvine "$(DESTDIR)$(PREFIX)"
+
+dist: dist-binary ## build the release archive, the Debian package and their checksums in dist/
+	@Scripts/install-packages.sh binutils dpkg-dev libdeflate-tools
 	Scripts/dist.sh .build/dist/release dist
 
 test: build ## test all modules and a real cluster in the debug build; ONLY=REGEX selects any tests
