@@ -163,7 +163,6 @@ package struct WriteCoordinator: Sendable {
         }
     }
 
-
     /// A replica's reply to the write, or the reason that there is no reply.
     package enum Reply: Hashable, Sendable {
         /// The replica holds the version, or held it until a newer one arrived. This is an
