@@ -25,7 +25,7 @@ struct CommandNameTests {
         #expect(found == [])
     }
 
-    /// Returns the string literals that directly follow one of the given pieces of code.
+    /// Returns the string literals that directly follow one of the given code fragments.
     private func literals(in file: SwiftFile, after contexts: [String]) -> [SwiftToken] {
         file.tokens.indices.filter { index in
             guard file.tokens[index].kind == .string else { return false }

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// What a node tells its peers about itself (docs/design/topology.md).
+/// The state that a node reports to its peers (docs/design/topology.md).
 package struct MemberReport: Equatable {
     var settings: MemberSettings
     /// Whether the node has a topology and all its partitions count towards quorums.

@@ -124,7 +124,7 @@ extension Simulator {
     }
 }
 
-/// What a majority of a key's owners had in common before the joint phase of a move.
+/// The state that a majority of a key's owners shared before the joint phase of a move.
 struct Handover {
     /// The versions that a majority has stored at the start of some epoch, the latest last.
     var versions: [Version] = []

@@ -532,7 +532,7 @@ extension RecordStore {
     }
 }
 
-/// What a store does with values that were not read recently when it nears its memory limit.
+/// The policy for values that were not read recently, when a store nears its memory limit.
 package enum EvictionMode: Sendable {
     case evicting
     /// Values leave memory but remain readable from the log.
