@@ -259,13 +259,18 @@ extension JSONWriter {
         encode(report)
     }
 
-    /// Adds the properties of a struct to the current object.
-    package mutating func members(of report: any Encodable) {
-        members(ShapeEncoder.split(report))
+    /// Adds the properties of a struct to the current object. A report names only its exceptions,
+    /// by their coding keys, so that a new property needs no change there.
+    package mutating func members(
+        of report: any Encodable, except omitted: Set<String> = [],
+        renaming names: [String: String] = [:]
+    ) {
+        let parts = ShapeEncoder.split(report).parts.filter { !omitted.contains($0.name) }
+        members(parts.map { (names[$0.name] ?? $0.name, $0.value) })
     }
 
-    private mutating func members(_ encoder: ShapeEncoder) {
-        for (key, part) in encoder.parts {
+    private mutating func members(_ parts: [(name: String, value: (any Encodable)?)]) {
+        for (key, part) in parts {
             writeName(key.map { $0.isUppercase ? "_" + $0.lowercased() : "\($0)" }.joined())
             encode(key.hasSuffix("Micros") ? (part as? Duration)?.wholeMicroseconds ?? part : part)
         }
@@ -287,7 +292,7 @@ extension JSONWriter {
             switch encoder.shape {
             case .single: encode(encoder.parts[0].value)
             case .list: array { for element in encoder.parts { $0.encode(element.value) } }
-            case .fields: object { $0.members(encoder) }
+            case .fields: object { $0.members(encoder.parts) }
             }
         }
     }

@@ -156,16 +156,11 @@ extension ClusterHealth.MemberHealth {
         json.member("recovering", member.recoveringPartitions)
         json.member("settings_version", settings.settingsVersion.map { Int(clamping: $0) })
         if let health {
-            json.member("keys", health.keys)
-            json.member("memory", health.memory)
-            json.member("memory_limit", health.memoryLimit)
-            json.member("stored_bytes", health.storedBytes)
-            json.member("original_bytes", health.originalBytes)
+            json.members(of: health, except: ["problem", "memoryUses"])
             json.object("memory_use") { json in
                 for use in health.memoryUses { json.member(use.name, use.bytes) }
             }
         }
-        if let activity = health?.activity { json.member("activity", encoding: activity) }
         if let repair {
             json.member("hints", repair.hints)
             json.member("last_sync_milliseconds", repair.maxTimeSinceInSync?.wholeMilliseconds)

@@ -86,6 +86,14 @@ struct StatusTests {
         #expect(health.json.contains(#""memory_use":{"clients":2097152,"hints":0,"#))
     }
 
+    @Test("the JSON has the fields of a member's health, and its problem only once")
+    func healthFields() {
+        let json = Self.health((1...3).map { Self.seen($0) }) { $0.health?.evictions = 7 }.json
+        #expect(json.contains(#""evictions":7,"#))
+        #expect(json.ranges(of: #""problem":"#).count == 3)
+        #expect(!json.contains("memory_uses"))
+    }
+
     @Test("a certificate is a warning in its last 30 days, and a problem once it has expired")
     func certificate() {
         func health(daysLeft: Int) -> ClusterHealth {
