@@ -223,11 +223,14 @@ extension Client {
 
     @discardableResult
     package func execute(
-        _ command: AtomicCommand, on key: some GrepvineKeyConvertible, _ timeout: Duration?
+        _ command: AtomicCommand, on key: some GrepvineKeyConvertible, _ timeout: Duration?,
+        isReadOnly: Bool = false
     ) async throws -> (reply: CommandReply, version: Version) {
         let key = try validate(key)
-        let outcome = try await send(
-            .outcome(of: command, on: key), of: .owner(Partition(of: key)), timeout: timeout)
+        let typedCall = makeCall(
+            .outcome(of: command, on: key), to: .owner(Partition(of: key)), timeout: timeout)
+        typedCall.call.isReadOnlyCommand = isReadOnly
+        let outcome = try await perform(typedCall)
         if case .error(let text, _) = outcome.reply { throw Failure(.badRequest, text) }
         return outcome
     }

@@ -3,9 +3,6 @@ public import GrepvineDistCore
 /// Reading and changing parts of a JSON document. An owner of the key evaluates the path, so the
 /// rest of the document is not sent to the client.
 extension Client {
-    /// The only Redis command that the client repeats. A client has no command table.
-    static let pathReadName = "json.get"
-
     /// Reads the values at a path of a JSON document at QUORUM, like `JSON.GET`.
     ///
     ///     let status = try await client.get("order:7", path: "$.status", as: String.self)?.first
@@ -22,7 +19,7 @@ extension Client {
         _ key: some GrepvineKeyConvertible, path: String, as type: Value.Type,
         timeout: Duration? = nil
     ) async throws -> [Value]? {
-        switch try await run(Self.pathReadName, key, path, as: .get, timeout).reply {
+        switch try await run("json.get", key, path, as: .get, timeout).reply {
         case .null: return nil
         case .bytes(let json): return try decodeJSON(json, of: key.grepvineKey, as: [Value].self)
         default: throw Failure.unexpectedResponse
@@ -115,6 +112,8 @@ extension Client {
             throw Failure(.badRequest, "a JSON path begins with $. or $[; nothing was sent")
         }
         let command = AtomicCommand([Array(name.utf8), Array(path.utf8)] + operands)
-        return try await observe(operation) { try await execute(command, on: key, timeout) }
+        return try await observe(operation) {
+            try await execute(command, on: key, timeout, isReadOnly: operation == .get)
+        }
     }
 }

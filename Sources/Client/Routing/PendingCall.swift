@@ -70,6 +70,9 @@ import Synchronization
     /// Whether the call fails at once during an outage, because its caller has a fallback. It
     /// is set before submission.
     @safe @exclusivity(unchecked) var failsFast = false
+    /// Whether the call is an atomic command that changes nothing. A client has no command table,
+    /// so the caller sets this before submission.
+    @safe @exclusivity(unchecked) var isReadOnlyCommand = false
 
     // Accessed only by the dispatcher thread.
     @safe @exclusivity(unchecked) var stage = Stage.unrouted
@@ -186,7 +189,7 @@ extension PendingCall {
     /// Whether the call may be applied twice. A computation's lease and fence make its steps safe.
     var isRepeatable: Bool {
         guard !isRead, case .atomic(_, let command) = request else { return isRead }
-        return ComputeCommand(command.arguments) != nil || command.name == Client.pathReadName
+        return isReadOnlyCommand || ComputeCommand(command.arguments) != nil
     }
 
     /// Turns a `set` into an idempotent retry of the attempt with this version. Has no effect on
