@@ -162,7 +162,8 @@ extension GrepOption {
     private static let limits = 1...Int(Int32.max)
     private static let sizes = 1...(1 << 50)
     private static let times = "a duration such as 15m, or a time such as 2026-01-02T03:04:05Z"
-    private static let groupings = "a JSON path, match, prefix or a duration"
+    private static let groupings =
+        "a JSON path such as '$.status', match, prefix, or a duration such as 5m"
     private static let localTimeNote = "A local time is 09:00, 2026-12-29 or '2026-12-29 09:00'."
     private static let jsonPathNote =
         "JSON, hashes, stream entries and serialized values are documents. All paths must"
