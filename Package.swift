@@ -133,9 +133,10 @@ let package = Package(
             ]),
         library(
             "Tools",
-            below + [
-                "GrepvineReports", "GrepvineClient", "GrepvineCompression", "CPOSIX", "CLinux",
-                "CZlib",
+            [
+                "GrepvineDistCore", "GrepvineDataTypes", "GrepvineGossip", "GrepvineSearch",
+                "GrepvineTransport", "GrepvineJSON", "GrepvineDocuments", "GrepvineReports",
+                "GrepvineClient", "GrepvineCompression", "CPOSIX", "CLinux", "CZlib",
             ]),
         library("Replication", below + ["GrepvineScan"], with: inlining + [plantedBugs]),
         library("Queries", replication, with: inlining),

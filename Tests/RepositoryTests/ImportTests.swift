@@ -47,7 +47,8 @@ enum ImportGraph {
         "Simulation": nodeModules,
         "Commit": [],
         "Tools": lowerLayers.union(system).union(["GrepvineClient", "GrepvineReports", "CZlib"])
-            .union(["GrepvineCompression", "Foundation", "FoundationEssentials"]),
+            .union(["GrepvineCompression", "Foundation", "FoundationEssentials"])
+            .subtracting(["GrepvineStorage"]),
         "grepvine": nodeModules.union(system).union(["GrepvineTools"])
             .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer", "CCurl", "CZlib"])
             .union(["CWebConsole", "Foundation", "FoundationEssentials"]),
