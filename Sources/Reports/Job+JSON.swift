@@ -14,12 +14,9 @@ extension Job {
         json.member("state", state.rawValue)
         json.member("created", createdAt.rfc3339)
         json.member("updated", updatedAt.rfc3339)
-        let counts = counts
-        json.member("applied", counts.applied)
-        json.member("skipped", counts.skipped)
-        json.member("rejected", counts.rejected)
-        json.member("unreadable_values", counts.unreadable)
-        json.member("untested_values", counts.untested)
+        json.members(
+            of: counts, except: ["lines"],
+            renaming: ["unreadable": "unreadable_values", "untested": "untested_values"])
         if case .grep(let work) = specification {
             json.member("expected", work.expectedCount)
         } else {
@@ -32,9 +29,9 @@ extension Job {
             json.member("repeated", repeatedParts)
         }
         json.objects("workers", of: workers(at: now)) { json, worker in
-            json.member("name", worker.name)
-            json.member("active", worker.isActive)
-            json.member("parts_done", worker.doneParts)
+            json.members(
+                of: worker, except: ["counts"],
+                renaming: ["isActive": "active", "doneParts": "parts_done"])
             json.member("applied", worker.counts.applied)
         }
         json.member("errors", encoding: errors)

@@ -18,7 +18,7 @@ extension PrefixStatistics {
     package var json: String {
         JSONWriter.line { json in
             json.member("complete", isComplete)
-            json.member("missing_partitions", missingPartitions)
+            json.members(of: self, except: ["types", "ranking", "reasons"])
             json.member("reasons", reasonNames)
             json.members(of: total)
             json.object("types") { json in

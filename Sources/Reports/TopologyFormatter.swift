@@ -5,10 +5,9 @@ import GrepvineJSON
 package struct TopologyFormatter {
     /// One member with its numbers of partition replicas.
     package struct Row: Encodable {
-        package let name: String
+        package let reported: TopologyReport.MemberState
         let id: NodeID
         package let state: String
-        package let condition: String
         package let address: Address
         package let zone: String
         package let council: Bool
@@ -16,8 +15,6 @@ package struct TopologyFormatter {
         /// The replicas that the member holds now and at the end of the plan.
         package var partitions = 0
         package var targetPartitions = 0
-        package let dataBytes: Int?
-        let receivedBytes: Int
     }
 
     package let report: TopologyReport
@@ -30,10 +27,8 @@ package struct TopologyFormatter {
         let (topology, council) = (report.topology, report.topology.council)
         var rows = zip(topology.members, report.members).map { member, state in
             Row(
-                name: state.name, id: member.id, state: "\(member.state)",
-                condition: state.condition.rawValue, address: member.address, zone: member.zone,
-                council: council.contains(member.id), weight: Int(member.weight),
-                dataBytes: state.dataBytes, receivedBytes: state.receivedBytes)
+                reported: state, id: member.id, state: "\(member.state)", address: member.address,
+                zone: member.zone, council: council.contains(member.id), weight: Int(member.weight))
         }
         for partition in Partition.all {
             let current = topology.establishedOwners(of: partition).compactMap(topology.position)
@@ -44,7 +39,7 @@ package struct TopologyFormatter {
             }
         }
         self.report = report
-        self.rows = rows.sorted { $0.name < $1.name }
+        self.rows = rows.sorted { $0.reported.name < $1.reported.name }
     }
 
     /// An estimate of the bytes that have yet to be copied.
@@ -66,9 +61,11 @@ package struct TopologyFormatter {
             json.member("remaining_moves", topology.remainingMoves)
             json.member("joint_moves", topology.rebalance.moves.count)
             json.member("remaining_bytes", remainingBytes)
-            json.member("obstacles", report.obstacles)
-            json.member("members", encoding: rows)
-            json.member("waiting", encoding: report.waiting)
+            json.members(of: report, except: ["topology", "members", "partitionBytes"])
+            json.objects("members", of: rows) { json, row in
+                json.members(of: row.reported)
+                json.members(of: row, except: ["reported"])
+            }
             if listsOwners { writeOwners(to: &json) }
         }
     }

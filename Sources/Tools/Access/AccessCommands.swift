@@ -39,10 +39,7 @@ extension Command {
         invocation in
         let users = try await invocation.send(.list).users
         invocation.print([["user", "rules"]] + users.map { [$0.name, $0.rules] }) { json in
-            json.objects("users", of: users) { json, user in
-                json.member("name", user.name)
-                json.member("rules", user.rules)
-            }
+            json.objects("users", of: users) { $0.members(of: $1, except: ["expiry", "comment"]) }
         }
         return .success
     }
@@ -154,9 +151,7 @@ extension Invocation {
 
 extension AccessReport.Entry {
     fileprivate func writeToken(to json: inout JSONWriter) {
-        json.member("id", name)
+        json.members(of: self, except: ["expiry"], renaming: ["name": "id"])
         json.member("expires", expiry?.rfc3339)
-        json.member("comment", comment)
-        json.member("rules", rules)
     }
 }

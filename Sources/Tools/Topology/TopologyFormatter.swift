@@ -41,12 +41,12 @@ extension TopologyFormatter {
         let target = rows.map(\.targetPartitions).reduce(0, +)
         let cells = rows.map { row -> [String] in
             [
-                row.name, row.state, row.condition,
+                row.reported.name, row.state, row.reported.condition.rawValue,
                 "\(row.address)", row.zone.isEmpty ? "-" : row.zone,
                 row.council ? "yes" : "no", "\(row.weight)", "\(row.partitions)",
                 Self.percent(row.partitions, of: current), "\(row.targetPartitions)",
                 Self.percent(row.targetPartitions, of: target),
-                row.dataBytes.map(ByteSizeFormat.approximate) ?? "-",
+                row.reported.dataBytes.map(ByteSizeFormat.approximate) ?? "-",
             ]
         }
         return layout.table(columns, cells, leftAligned: 6, split: 6)

@@ -43,10 +43,7 @@ enum SettingFormatter {
         JSONWriter.text(layout: .itemPerLine) { json in
             json.object { json in
                 for setting in settings {
-                    json.object(setting.name) { json in
-                        json.member("value", setting.value)
-                        json.member("origin", setting.origin)
-                    }
+                    json.object(setting.name) { $0.members(of: setting, except: ["name"]) }
                 }
             }
         } + "\n"

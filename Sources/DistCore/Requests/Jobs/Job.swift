@@ -182,7 +182,7 @@ package struct Job: Hashable, Sendable {
 /// The progress of a job by worker.
 extension Job {
     /// The totals of the parts that one worker has claimed last.
-    package struct WorkerSummary: Hashable, Sendable {
+    package struct WorkerSummary: Hashable, Sendable, Encodable {
         package let name: String
         /// Whether the worker holds a current lease.
         package var isActive = false
