@@ -55,9 +55,11 @@ package struct QuorumFailure: Hashable, Sendable {
     }
 
     /// Converts this to the failure that clients see. `name` supplies the display names of the
-    /// missing replicas.
-    package func failure(naming name: (NodeID) -> String = \.short) -> Failure {
-        let cause = cause(naming: name)
+    /// missing replicas, and `remedy` follows the cause in the message.
+    package func failure(remedy: String? = nil, naming name: (NodeID) -> String = \.short)
+        -> Failure
+    {
+        let cause = cause(naming: name) + (remedy.map { "; \($0)" } ?? "")
         if code == .stale { return Failure(code, cause) }
         // No version means that no write was attempted, so the message need not say if it applied.
         if version == nil, isDefinite { return Failure(code, cause, epoch: epoch) }

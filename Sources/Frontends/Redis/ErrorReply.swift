@@ -10,8 +10,10 @@ enum ErrorReply {
 
     static func outOfMemory(_ node: borrowing Node) -> String {
         node.replica.store.segmentLog?.isOutOfSpace == true
-            ? "OOM not enough disk space on this node; nothing was written"
-            : "OOM command not allowed when used memory > 'max-memory'; nothing was written"
+            ? "OOM not enough disk space on this node; \(NodeContext.diskRemedy);"
+                + " nothing was written"
+            : "OOM command not allowed when used memory > 'max-memory';"
+                + " \(node.context.spaceRemedy(for: node.context.id)); nothing was written"
     }
 
     /// Formats a failure as an error reply. Its first word is the error prefix that Redis clients

@@ -54,7 +54,7 @@ package struct AtomicCommandCoordinator {
         var ownerCount = context.routes.ownerCount(of: partition)
         if target == nil {
             if let quorumFailure = context.unavailability(of: partition, at: level) {
-                let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+                let failure = context.failure(for: quorumFailure)
                 return proposer.sendReply(queued.requester, .failure(failure), &context)
             }
             target = context.proposer(of: partition, replica)
@@ -82,7 +82,8 @@ package struct AtomicCommandCoordinator {
             send(item, pending.requestID, to: target, &context)
         else {
             context.metrics.overloaded += 1
-            let cause = "too many commands are being forwarded to \(context.name(of: target))"
+            let cause =
+                "too many commands are being forwarded to \(context.name(of: target)); retry later"
             let failure = Failure(.overloaded, cause: cause, outcome: .notApplied)
             return proposer.sendReply(queued.requester, .failure(failure), &context)
         }

@@ -105,7 +105,7 @@ extension WriteCoordinator.Outcome {
             let cause = "conflict with a concurrent write (version \(newer))"
             return Failure(.conflict, cause: cause, outcome: isDefinite ? .notApplied : .unknown)
         case .failed(let quorumFailure):
-            let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+            let failure = context.failure(for: quorumFailure)
             return failure.isDefinite
                 ? failure : Failure(failure.code, cause: failure.cause, outcome: .unknown)
         }

@@ -61,7 +61,7 @@ package struct Proposer {
         }
         guard !replica.lacksSpace(for: queued.command, on: key, context) else {
             context.metrics.overloaded += 1
-            let failure = context.outOfSpace
+            let failure = context.outOfSpace(on: context.id)
             return sendReply(queued.requester, .failure(failure), &context)
         }
         count += 1
@@ -174,7 +174,7 @@ package struct Proposer {
         guard let queue = queues[key], let round = queue.round else { return }
         if case .failed(let quorumFailure) = outcome {
             _ = takeLocalCopy(of: round)
-            let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+            let failure = context.failure(for: quorumFailure)
             return abortRound(of: queue, failure, &context, &replica)
         }
         if !round.rewrites, round.localCopy?.matches(outcome) == true {
@@ -313,7 +313,8 @@ package struct Proposer {
     }
 
     private static let tooManyCommands = Failure(
-        .overloaded, "too many atomic commands are pending on this node; nothing was written")
+        .overloaded,
+        "too many atomic commands are pending on this node; retry later; nothing was written")
 
     // MARK: Evaluation
 
@@ -546,7 +547,7 @@ package struct Proposer {
         case .value(let record): queues[collection]?.round?.chunks.loaded[name] = record.value
         case .failed(let quorumFailure):
             replica.releaseEverywhere(queues[collection]?.round?.ballot, on: collection, &context)
-            let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+            let failure = context.failure(for: quorumFailure)
             return finishRound(collection, .failure(failure), &context)
         case .evicted: queues[collection]?.round?.chunks.isEvicted = true
         case .tombstone, .expired, .absent:

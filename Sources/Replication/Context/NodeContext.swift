@@ -267,9 +267,40 @@ extension NodeContext {
                 + " (max-value-size); nothing was written")
     }
 
-    var outOfSpace: Failure {
-        let cause = "node \(name(of: id)) reached its memory or disk limit (--max-memory)"
-        return Failure(.overloaded, cause: cause, outcome: .notApplied)
+    /// Returns the failure that clients see, with the members' names and the remedy for overload.
+    package func failure(for quorum: QuorumFailure) -> Failure {
+        let remedy = quorum.outOfSpace.first.map { spaceRemedy(for: $0) }
+        return quorum.failure(remedy: remedy ?? (quorum.code == .overloaded ? "retry later" : nil))
+        {
+            name(of: $0)
+        }
+    }
+
+    func outOfSpace(on member: NodeID) -> Failure {
+        let cause = "node \(name(of: member)) reached its memory or disk limit (--max-memory); "
+        return Failure(.overloaded, cause: cause + spaceRemedy(for: member), outcome: .notApplied)
+    }
+
+    package static let diskRemedy = "free disk space or delete keys"
+
+    /// Returns the advice for a member that has rejected a write for lack of space.
+    package func spaceRemedy(for member: NodeID) -> String {
+        let isDiskFull =
+            member == id
+            ? metrics.disk?.fullReason != nil : peers[member]?.report?.isDiskFull == true
+        guard !isDiskFull else { return Self.diskRemedy }
+        return switch limits.eviction {
+        // Eviction would delete all spilled values, and a full disk may not be reported yet.
+        case .noeviction where metrics.disk != nil:
+            "check the free disk space, raise --max-memory or delete keys"
+        case .noeviction:
+            "raise --max-memory, delete or expire keys, or run: grepvine config set eviction s3fifo"
+        case .volatileS3fifo:
+            "only keys with an expiry are evicted, so expire or delete keys, raise --max-memory,"
+                + " or run: grepvine config set eviction s3fifo"
+        case .s3fifo:
+            "eviction has not freed enough, so retry, write less at once or raise --max-memory"
+        }
     }
 
     func tooManyPending(_ owners: [NodeID], _ level: Consistency) -> QuorumFailure {

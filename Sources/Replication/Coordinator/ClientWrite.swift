@@ -84,7 +84,7 @@ package struct ClientWrite {
             let cause = "retry rejected: the value, type or expiry differs from the first attempt"
             failure = Failure(.badRequest, cause: cause, outcome: .unknown, version: version)
         case .failed(let quorumFailure):
-            failure = quorumFailure.failure(naming: { context.name(of: $0) })
+            failure = context.failure(for: quorumFailure)
             if mayHaveStored { failure = failure.indefinite }
         }
         return .failure(failure)

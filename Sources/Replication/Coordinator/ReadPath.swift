@@ -317,7 +317,7 @@ package struct ReadPath: ~Copyable {
             if quorumFailure.code == .conflict, read.waitsForPromises, !read.isOverdue(context) {
                 return restart(read, &context, &replica)
             }
-            failure = .failure(quorumFailure.failure(naming: { context.name(of: $0) }))
+            failure = .failure(context.failure(for: quorumFailure))
         }
         let hasValue = if case .value = outcome { true } else { false }
         switch read.purpose {

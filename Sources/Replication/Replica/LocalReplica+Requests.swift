@@ -319,7 +319,7 @@ extension LocalReplica {
             return nil
         case .overloaded?:
             context.metrics.overloaded += 1
-            return context.outOfSpace
+            return context.outOfSpace(on: context.id)
         case nil, .superseded?, .evicted?, .identical?, .conflictingValue?:
             let cause = "conflict with a concurrent write to one of the transaction's keys"
             return Failure(.conflict, cause: cause, outcome: .notApplied)

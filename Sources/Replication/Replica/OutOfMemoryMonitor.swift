@@ -32,14 +32,12 @@ package struct OutOfMemoryMonitor {
                 "capacity": .count(replica.store.maxUsedBytes ?? 0),
                 "limit": .count(context.limits.maxMemory ?? 0),
                 "eviction": .text(context.limits.eviction.rawValue),
-                "rejected": .count(rejections - loggedRejectionCount), "hint": .text(Self.hint),
+                "rejected": .count(rejections - loggedRejectionCount),
+                "hint": .text(context.spaceRemedy(for: context.id)),
             ])
         nextLogTime = context.now.instant + .seconds(60)
         loggedRejectionCount = rejections
     }
-
-    static let hint =
-        "raise --max-memory, delete or expire keys, or run: grepvine config set eviction s3fifo"
 
     /// Describes a disk or memory problem of a node that is still serving; nil if there is none.
     /// Anonymous users can read the text, so it has no size that depends on compression.
@@ -55,6 +53,7 @@ package struct OutOfMemoryMonitor {
         }
         guard isFull else { return nil }
         return "memory is full (\(replica.store.maxUsedBytes ?? 0) bytes for records), so writes"
-            + " are rejected and only reads and removals are served; \(Self.hint)"
+            + " are rejected and only reads and removals are served; "
+            + context.spaceRemedy(for: context.id)
     }
 }

@@ -12,6 +12,8 @@ package struct MemberReport: Equatable {
     var startedFrom: ProgressMarker?
     /// See `NodeFlags.values`. Sent only until the cluster has settings.
     var flagValues: [String: String]?
+    /// Whether the node cannot create a log file.
+    var isDiskFull = false
 }
 
 /// Carries the sender's report, and the progress markers that it remembers of the receiver and of
@@ -33,6 +35,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         static let trustsLog = Flags(rawValue: 8)
         static let hasFlagValues = Flags(rawValue: 16)
         static let evictsExpiring = Flags(rawValue: 32)
+        static let isDiskFull = Flags(rawValue: 64)
     }
 
     init(_ report: MemberReport, markers: [NodeID: ProgressMarker] = [:]) {
@@ -48,6 +51,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         if report.knowsNonEvictingMember { flags.insert(.knowsNonEvictingMember) }
         if report.startedFrom != nil { flags.insert(.trustsLog) }
         if report.flagValues != nil { flags.insert(.hasFlagValues) }
+        if report.isDiskFull { flags.insert(.isDiskFull) }
         var body = ByteWriter(capacity: 96)
         body.write(flags.rawValue)
         body.write(min(UInt8(clamping: settings.replicas), Self.validReplicas.upperBound))
@@ -86,6 +90,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
             settings: settings, isInSync: flags.contains(.isInSync),
             knowsNonEvictingMember: flags.contains(.knowsNonEvictingMember), marker: marker,
             startedFrom: flags.contains(.trustsLog) ? startedFrom : nil)
+        report.isDiskFull = flags.contains(.isDiskFull)
         if flags.contains(.hasFlagValues) {
             guard let count = reader.readUInt8() else { return nil }
             var values: [String: String] = [:]

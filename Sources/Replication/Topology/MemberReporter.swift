@@ -16,7 +16,8 @@ package struct MemberReporter {
             settings: MemberSettings(context.configuration), isInSync: replica.isInSync,
             knowsNonEvictingMember: SettingsComparison(context)?.knowsNonEvictingMember ?? false,
             marker: context.progress.own, startedFrom: context.progress.startedFrom,
-            flagValues: context.topology?.settings.version ?? 0 == 0 ? context.flags.values : nil)
+            flagValues: context.topology?.settings.version ?? 0 == 0 ? context.flags.values : nil,
+            isDiskFull: context.metrics.disk?.fullReason != nil)
     }
 
     package func linkUp(

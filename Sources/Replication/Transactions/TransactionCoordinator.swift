@@ -174,7 +174,7 @@ package struct TransactionCoordinator {
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         if case .failed(let quorumFailure) = outcome {
-            transactions[id]?.failure = quorumFailure.failure(naming: { context.name(of: $0) })
+            transactions[id]?.failure = context.failure(for: quorumFailure)
         }
         if InternalKey.contains(key.bytes), let commit = transactions[id]?.commit, key == commit.key
         {
@@ -799,13 +799,12 @@ extension TransactionCoordinator {
             return
         }
         guard run.space.pending.isEmpty else { return }
-        var (code, cause) = (Failure.Code.unavailable, "too few owners of the keys replied")
         if let full = run.space.refused.first {
             context.metrics.overloaded += 1
-            code = .overloaded
-            cause = "node \(context.name(of: full)) reached its memory or disk limit (--max-memory)"
+            return conclude(id, context.outOfSpace(on: full), &context, &replica)
         }
-        conclude(id, Failure(code, cause: cause, outcome: .notApplied), &context, &replica)
+        let cause = "too few owners of the keys replied"
+        conclude(id, Failure(.unavailable, cause: cause, outcome: .notApplied), &context, &replica)
     }
 
     /// Writes the commit record, or its next part if the records are too large for one step. The

@@ -101,7 +101,9 @@ package struct IngestQueue {
         }
         lastRefusal = now
         // The free bytes would show a restricted user how well values compress.
-        let cause = "the documents need \(need) bytes or more, and fewer are free"
+        let cause =
+            "the documents need \(need) bytes or more, and fewer are free; "
+            + context.spaceRemedy(for: context.id)
         throw Failure(.overloaded, cause: cause, outcome: .notApplied)
     }
 
@@ -116,7 +118,7 @@ package struct IngestQueue {
         guard context.requireClusterTime(id) else { return false }
         guard bytes < context.limits.maxPendingBytes / 2 else {
             context.metrics.ingest.failedBatches += 1
-            let cause = "\(bytes) bytes of documents are waiting to be written"
+            let cause = "\(bytes) bytes of documents are waiting to be written; retry later"
             context.reply(
                 .failure(Failure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
             return false

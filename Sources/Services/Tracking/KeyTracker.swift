@@ -435,7 +435,7 @@ extension KeyTracker {
             context.metrics.readFailures += 1
             // The command for which the key was read may succeed nevertheless.
             if isRedis { invalidate(key, for: id.session) }
-            let response = Response.failure(failure.failure(naming: { context.name(of: $0) }))
+            let response = Response.failure(context.failure(for: failure))
             return context.reply(response, to: id)
         }
         let entry = context.entry(from: outcome, mayBeStale: false)

@@ -198,6 +198,7 @@ struct ProgressMarkerTests {
         #expect(bytes.dropLast().withUnsafeBytes { MemberReportMessage(decoding: $0) } == nil)
         var withFlags = message
         withFlags.report.flagValues = NodeConfiguration().clusterValues
+        withFlags.report.isDiskFull = true
         let decoded = withFlags.encoded().withUnsafeBytes { MemberReportMessage(decoding: $0) }
         #expect(decoded == withFlags)
     }

@@ -1,0 +1,48 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Operating a full cache")
+struct FullCacheOperationTests {
+    private static let value = String(repeating: "v", count: 50_000)
+
+    private static func smallNode(_ eviction: Eviction) -> TestNode {
+        TestNode {
+            $0.limits.maxMemory = 4 << 20
+            $0.limits.valueCompression = .off
+            $0.limits.eviction = eviction
+        }
+    }
+
+    @Test(
+        "an OOM reply names the remedy for the policy",
+        arguments: [
+            (Eviction.noeviction, "; raise --max-memory, delete or expire keys, or run"),
+            (Eviction.volatileS3fifo, "; only keys with an expiry are evicted"),
+        ])
+    func remedy(_ eviction: Eviction, _ advice: String) {
+        let client = TestRedisClient(Self.smallNode(eviction))
+        for key in 0..<100 { _ = client.call("SET", "k\(key)", Self.value) }
+        for command in ["SET", "APPEND"] {
+            let reply = client.call(command, "more", Self.value + Self.value)
+            #expect(reply.hasPrefix("-OOM ") && reply.contains(advice))
+            #expect(reply.hasSuffix("; nothing was written\r\n"))
+        }
+    }
+
+    @Test("the remedy for another member's full disk is not eviction")
+    func fullDisk() {
+        let cluster = ThreeNodeCluster()
+        var disk = DiskMetrics()
+        disk.fullReason = "no space left on device"
+        cluster.nodes[1].node.context.metrics.disk = disk
+        cluster.advance(.milliseconds(200))
+        _ = cluster.exchange()
+        let members = cluster.nodes.map { $0.node.id }
+        let remedies = members.map { cluster.nodes[0].node.context.spaceRemedy(for: $0) }
+        #expect(remedies.map { $0 == NodeContext.diskRemedy } == [false, true, false])
+    }
+}
