@@ -65,6 +65,8 @@ struct AdminCommandTests {
         "CONFIG SET applies all of its settings or none",
         arguments: [
             (["maxmemory", "5"], "cannot be changed at run time"),
+            (["slowlog-max-len", "7", "maxmemory-policy", "allkeys-ttl"], "use noeviction"),
+            (["slowlog-max-len", "7", "maxmemory-policy", "allkeys-lru"], "separate command"),
             (["odd", "5"], "Unknown option"),
             (["slowlog-max-len", "-1"], "is negative"),
             (["slowlog-max-len", "7", "slowlog-max-len", "x"], "couldn't be parsed"),

@@ -28,6 +28,7 @@ struct ReplyEncoder {
         case .response(.entry(let entry)):
             FetchedValue.with(entry) { append($0, part.format, part.version, to: &output) }
         case .response(.written(let receipt)): append(receipt, part.format, to: &output)
+        case .response(.topology): output.appendOK()
         case .response(.atomic) where part.format.isWatch:
             output.appendOK()
         case .response(.atomic(let count, _)) where part.format.isClientKill:

@@ -14,6 +14,8 @@ package struct MemberReport: Equatable {
     var flagValues: [String: String]?
     /// Whether the node cannot create a log file.
     var isDiskFull = false
+    /// Whether the node has values on disk only, which `s3fifo` would delete.
+    var hasSpilledValues = false
 }
 
 /// Carries the sender's report, and the progress markers that it remembers of the receiver and of
@@ -36,6 +38,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         static let hasFlagValues = Flags(rawValue: 16)
         static let evictsExpiring = Flags(rawValue: 32)
         static let isDiskFull = Flags(rawValue: 64)
+        static let hasSpilledValues = Flags(rawValue: 128)
     }
 
     init(_ report: MemberReport, markers: [NodeID: ProgressMarker] = [:]) {
@@ -52,6 +55,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         if report.startedFrom != nil { flags.insert(.trustsLog) }
         if report.flagValues != nil { flags.insert(.hasFlagValues) }
         if report.isDiskFull { flags.insert(.isDiskFull) }
+        if report.hasSpilledValues { flags.insert(.hasSpilledValues) }
         var body = ByteWriter(capacity: 96)
         body.write(flags.rawValue)
         body.write(min(UInt8(clamping: settings.replicas), Self.validReplicas.upperBound))
@@ -91,6 +95,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
             knowsNonEvictingMember: flags.contains(.knowsNonEvictingMember), marker: marker,
             startedFrom: flags.contains(.trustsLog) ? startedFrom : nil)
         report.isDiskFull = flags.contains(.isDiskFull)
+        report.hasSpilledValues = flags.contains(.hasSpilledValues)
         if flags.contains(.hasFlagValues) {
             guard let count = reader.readUInt8() else { return nil }
             var values: [String: String] = [:]

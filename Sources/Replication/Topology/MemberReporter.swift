@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineStorage
 
 /// Exchanges `MemberReport`s with the peers. A report is sent when a connection opens, whenever it
 /// changes, and before each reply to a request for the time. A restarted node does not vote until
@@ -17,7 +18,8 @@ package struct MemberReporter {
             knowsNonEvictingMember: SettingsComparison(context)?.knowsNonEvictingMember ?? false,
             marker: context.progress.own, startedFrom: context.progress.startedFrom,
             flagValues: context.topology?.settings.version ?? 0 == 0 ? context.flags.values : nil,
-            isDiskFull: context.metrics.disk?.fullReason != nil)
+            isDiskFull: context.metrics.disk?.fullReason != nil,
+            hasSpilledValues: replica.store.hasColdValues)
     }
 
     package func linkUp(

@@ -63,6 +63,9 @@ package struct SettingsComparison {
         return larger > 0 ? false : nil
     }
 
+    /// Whether another member has values on disk only.
+    package var othersHaveSpilledValues: Bool { others.contains(where: \.report.hasSpilledValues) }
+
     /// The cluster's limit on the size of a value or, without one, the median of the members'.
     var maxValueSize: Int {
         guard followsFlags else { return own.maxValueSize }

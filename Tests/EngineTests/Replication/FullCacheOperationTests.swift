@@ -45,4 +45,12 @@ struct FullCacheOperationTests {
         let remedies = members.map { cluster.nodes[0].node.context.spaceRemedy(for: $0) }
         #expect(remedies.map { $0 == NodeContext.diskRemedy } == [false, true, false])
     }
+
+    @Test("CONFIG SET does not turn on eviction while another member has spilled values")
+    func spilledValues() {
+        let cluster = ThreeNodeCluster()
+        cluster.nodes[0].node.context.peers.all[0].report?.hasSpilledValues = true
+        let reply = cluster.client.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        #expect(reply.hasPrefix("-ERR") && reply.contains("spilled to disk"))
+    }
 }

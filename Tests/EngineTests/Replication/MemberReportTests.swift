@@ -199,6 +199,7 @@ struct ProgressMarkerTests {
         var withFlags = message
         withFlags.report.flagValues = NodeConfiguration().clusterValues
         withFlags.report.isDiskFull = true
+        withFlags.report.hasSpilledValues = true
         let decoded = withFlags.encoded().withUnsafeBytes { MemberReportMessage(decoding: $0) }
         #expect(decoded == withFlags)
     }

@@ -1,16 +1,28 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineServices
+import GrepvineStorage
 import GrepvineTransport
 
 /// The subcommands of CONFIG. They expose the settings that Redis tools read, under Redis's names.
 /// Only a few can be changed at run time.
 enum ConfigSubcommands {
     private static let mutableSettings = [
-        "slowlog-log-slower-than", "slowlog-max-len", "latency-monitor-threshold",
+        "slowlog-log-slower-than", "slowlog-max-len", "latency-monitor-threshold", policySetting,
     ]
 
     private static let keyspaceEventsSetting = "notify-keyspace-events"
+    private static let policySetting = "maxmemory-policy"
+
+    /// Returns the policy that may evict the same keys as the named one, of Redis or of Grepvine.
+    private static func policy(named name: String) -> Eviction? {
+        switch name {
+        case "allkeys-lru", "allkeys-lfu", "allkeys-random": .s3fifo
+        case "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl": .volatileS3fifo
+        default: Eviction(rawValue: name)
+        }
+    }
 
     private static func settings(_ client: RedisCommandContext, _ node: borrowing Node) -> [(
         name: String, value: String
@@ -22,7 +34,7 @@ enum ConfigSubcommands {
             ("latency-monitor-threshold", String(client.commandStats.settings.latencyThreshold)),
             ("maxclients", String(node.context.metrics.process.clientLimit)),
             ("maxmemory", String(node.context.configuration.limits.maxMemory ?? 0)),
-            ("maxmemory-policy", node.context.configuration.limits.eviction.rawValue),
+            (policySetting, node.context.configuration.limits.eviction.rawValue),
             (keyspaceEventsSetting, "AKE"),
             ("port", String(node.context.configuration.respPort)), ("replica-read-only", "yes"),
             ("requirepass", ""), ("save", ""),
@@ -82,52 +94,78 @@ enum ConfigSubcommands {
         _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: inout Node,
         _ output: inout IOBuffer
     ) {
+        func reject(_ name: String, _ reason: String) {
+            client.reply(
+                error: "ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)",
+                &output)
+        }
         var updated = client.commandStats.settings
+        var changesNode = false
+        var eviction = node.context.limits.eviction
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let name = String(argument: arguments[index]).lowercasedKeyword
-            // Accept any parameter that is set to its current value; applications do this at
-            // startup.
-            if let known = settings(client, node).first(where: { $0.name == name }),
-                known.value == String(argument: arguments[index + 1])
-            {
-                continue
-            }
-            // Keyspace notifications are always on for subscribers, so any supported set of event
-            // classes is accepted and ignored.
-            if name == keyspaceEventsSetting,
-                String(argument: arguments[index + 1]).allSatisfy("AKEg$lshzxetd".contains)
-            {
-                continue
-            }
-            guard name != keyspaceEventsSetting else {
+            let text = String(argument: arguments[index + 1])
+            guard let known = settings(client, node).first(where: { $0.name == name }) else {
                 return client.reply(
-                    error: "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
-                        + " unsupported event class, use only 'AKEg$lshzxetd'", &output)
-            }
-            guard mutableSettings.contains(name) else {
-                let isKnown = settings(client, node).contains { $0.name == name }
-                return client.reply(
-                    error: isKnown
-                        ? "ERR CONFIG SET failed (possibly related to argument"
-                            + " '\(name)') - this parameter cannot be changed at run"
-                            + " time"
-                        : "ERR Unknown option or number of arguments for CONFIG SET - '\(name)'",
+                    error: "ERR Unknown option or number of arguments for CONFIG SET - '\(name)'",
                     &output)
             }
-            guard let value = Int64(String(argument: arguments[index + 1])), value >= -1,
+            if name == policySetting {
+                guard let named = policy(named: text.lowercasedKeyword) else {
+                    return reject(
+                        name,
+                        "use noeviction, s3fifo, volatile-s3fifo or a policy of Redis, such"
+                            + " as allkeys-lru")
+                }
+                eviction = named
+                continue
+            }
+            // Accept any parameter that is set to its current value; applications do this at
+            // startup.
+            if known.value == text { continue }
+            // Keyspace notifications are always on for subscribers, so any supported set of event
+            // classes is accepted and ignored.
+            if name == keyspaceEventsSetting {
+                if text.allSatisfy("AKEg$lshzxetd".contains) { continue }
+                return reject(name, "unsupported event class, use only 'AKEg$lshzxetd'")
+            }
+            guard mutableSettings.contains(name) else {
+                return reject(name, "this parameter cannot be changed at run time")
+            }
+            guard let value = Int64(text), value >= -1,
                 value >= 0 || name == "slowlog-log-slower-than"
             else {
-                return client.reply(
-                    error: "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
-                        + " argument couldn't be parsed into an integer, or is negative", &output)
+                return reject(name, "argument couldn't be parsed into an integer, or is negative")
             }
+            changesNode = true
             switch name {
             case "slowlog-log-slower-than": updated.slowlogThreshold = value
             case "slowlog-max-len": updated.slowlogMaxLength = Int(min(value, 10_000))
             default: updated.latencyThreshold = value
             }
         }
-        client.commandStats.configure(updated)
-        client.reply(&output) { $0.appendOK() }
+        guard eviction != node.context.limits.eviction else {
+            client.commandStats.configure(updated)
+            return client.reply(&output) { $0.appendOK() }
+        }
+        // The council may refuse the policy, which would leave the command applied in part.
+        guard !changesNode else {
+            return reject(policySetting, "a cluster setting must be changed in a separate command")
+        }
+        // A Redis user expects evictions at the memory limit, but not the loss of data on disk.
+        if eviction == .s3fifo, hasSpilledValues(node) {
+            return reject(
+                policySetting,
+                "eviction would delete all values that were spilled to disk; to confirm, run:"
+                    + " grepvine config set eviction s3fifo")
+        }
+        let request = Request.topologyChange(.set(name: "eviction", value: eviction.rawValue))
+        if let action = request.auditedAction { node.context.audit(action, by: client.caller) }
+        client.submit(request, client.reserveReply(.ok, isBarrier: true), node: &node)
+    }
+
+    private static func hasSpilledValues(_ node: borrowing Node) -> Bool {
+        if node.replica.store.hasColdValues { return true }
+        return SettingsComparison(node.context)?.othersHaveSpilledValues == true
     }
 }

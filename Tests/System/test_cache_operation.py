@@ -1,0 +1,57 @@
+"""Turning on eviction, and judging the size of a full cache."""
+
+import os
+
+import pytest
+
+from harness import Connection, call, wait_until
+
+COUNT = 2400
+SET_POLICY = ("CONFIG", "SET", "maxmemory-policy")
+GET_POLICY = ("CONFIG", "GET", "maxmemory-policy")
+
+
+def fill(node, count=COUNT):
+    """Writes values of 8 kB, and returns the first error, if any."""
+    with Connection(node.resp) as client:
+        for n in range(count):
+            [reply] = client.pipeline([("SET", f"k{n}", os.urandom(8000))])
+            if reply != b"OK":
+                return reply
+    return None
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_a_full_cluster_names_the_remedy_and_accepts_it(new_cluster, size):
+    node = new_cluster("--max-memory", "16m").start(size)[0]
+    remedy = "grepvine config set eviction s3fifo"
+    error = fill(node)
+    assert error.startswith("OOM ") and remedy in error
+    status, _, body = node.request("PUT", "/v1/keys/more", os.urandom(1 << 20))
+    assert status == 503 and remedy in body.decode()
+    assert call(node.resp, *SET_POLICY, "allkeys-lru") == b"OK"
+    assert fill(node) is None
+
+
+def test_the_policies_of_redis_change_the_cluster_setting(new_cluster):
+    nodes = new_cluster().start(3)
+    policies = {"allkeys-lru": b"s3fifo", "volatile-lru": b"volatile-s3fifo",
+                "ALLKEYS-LFU": b"s3fifo", "volatile-lfu": b"volatile-s3fifo",
+                "allkeys-random": b"s3fifo", "volatile-random": b"volatile-s3fifo",
+                "noeviction": b"noeviction", "volatile-ttl": b"volatile-s3fifo"}
+    with Connection(nodes[1].resp) as client:
+        for name, policy in policies.items():
+            replies = client.pipeline([(*SET_POLICY, name), GET_POLICY])
+            assert replies == [b"OK", [b"maxmemory-policy", policy]]
+            wait_until(f"all nodes apply {name}", lambda: all(
+                b"maxmemory_policy:" + policy in call(node.resp, "INFO") for node in nodes))
+        assert client.pipeline([("MULTI",), (*SET_POLICY, "s3fifo"), ("EXEC",)])[-1] == [b"OK"]
+        assert client.call(*GET_POLICY)[1] == b"s3fifo"
+
+
+def test_config_set_does_not_delete_spilled_values(new_cluster):
+    [node] = new_cluster("--max-memory", "16m", persistent=True).start(1)
+    assert fill(node) is None
+    with Connection(node.resp) as client:
+        assert "spilled to disk" in client.pipeline([(*SET_POLICY, "allkeys-lru")])[0]
+        assert client.call(*GET_POLICY)[1] == b"noeviction"
