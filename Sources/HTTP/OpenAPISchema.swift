@@ -9,6 +9,7 @@ struct OpenAPISchema: Sendable {
     static let string = type("string")
     static let boolean = type("boolean")
     static let integer = type("integer")
+    static let number = type("number")
     static let null = type("null")
     /// A body of arbitrary bytes.
     static let binary = string.with("format", .text("binary"))

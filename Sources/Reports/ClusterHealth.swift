@@ -73,12 +73,29 @@ package struct ClusterHealth: Sendable {
 
     package var isHealthy: Bool { problems.isEmpty }
 
+    /// The sum of the recent reads of the members that have answered.
+    package var recentReads: ReadCounts {
+        nodes.compactMap(\.health).reduce(ReadCounts()) {
+            $0.combined(with: $1.recentReads, by: &+)
+        }
+    }
+
+    /// The share of those members' stored bytes that a grep index covers; NaN without data.
+    package var indexedRatio: Double {
+        let reports = nodes.compactMap(\.health)
+        let indexed: Double = reports.reduce(0) { $0 + Double($1.indexedBytes) }
+        return indexed / reports.reduce(0) { $0 + Double($1.storedBytes) }
+    }
+
     package var json: String {
         JSONWriter.line { json in
             json.member("healthy", isHealthy)
             json.member("problems", problems)
             json.member("warnings", warnings)
             json.objects("members", of: nodes) { $1.write(to: &$0) }
+            json.member("hit_ratio", recentReads.hitRatio)
+            json.member("evicted_miss_ratio", recentReads.evictedMissRatio)
+            json.member("indexed_ratio", indexedRatio)
         }
     }
 }

@@ -74,6 +74,25 @@ struct StatusTests {
         #expect(health.json.contains(#""stored_bytes":1024,"original_bytes":\#(original),"#))
     }
 
+    @Test("ratios are those of the members' sums, and are left out while undefined")
+    func ratios() {
+        let all = (1...3).map { Self.seen($0) }
+        #expect(!Self.health(all).text().contains("%"))
+        #expect(Self.health(all).json.contains(#""hit_ratio":null"#))
+        let health = Self.health(all) {
+            var reads = ReadCounts()
+            reads.hits = $0.member.name == "n1" ? 120 : 0
+            (reads.misses, reads.sampledMisses, reads.evictedMisses) = (10, 4, 1)
+            $0.health?.recentReads = reads
+            $0.health?.storedBytes = 1000
+            $0.health?.indexedBytes = 925
+        }
+        for line in ["hit ratio: 80.0%", "recently evicted: 25.0%", "indexed: 92.5%"] {
+            #expect(health.text().contains(line))
+        }
+        #expect(health.json.contains(#""hit_ratio":0.8,"evicted_miss_ratio":0.25,"#))
+    }
+
     @Test("the table of memory has all totals, and the parts that are in use")
     func memory() {
         let health = Self.health((1...3).map { Self.seen($0) }) {

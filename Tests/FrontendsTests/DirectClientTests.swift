@@ -70,7 +70,7 @@ struct DirectClientTests {
             }
         }
         #expect(ids == Array(0..<64))
-        #expect(connection.test.metrics.hits == 64)
+        #expect(connection.test.metrics.reads.hits == 64)
     }
 
     @Test(

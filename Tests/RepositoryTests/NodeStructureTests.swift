@@ -21,7 +21,7 @@ struct NodeStructureTests {
     private static let passive = [
         "context", "replica", "started", "directClientHandler", "replySizes", "indexer", "reporter",
         "gossipFilter", "memoryMonitor", "scripts", "isBatching", "isHoldingRequests",
-        "startupWait", "nextMaintenance", "peerBatches",
+        "startupWait", "nextMaintenance", "peerBatches", "readWindow",
     ]
 
     /// The other components that need no call when a link or a session closes.

@@ -1,5 +1,6 @@
 """Turning on eviction, and judging the size of a full cache."""
 
+import json
 import os
 
 import pytest
@@ -55,3 +56,22 @@ def test_config_set_does_not_delete_spilled_values(new_cluster):
     with Connection(node.resp) as client:
         assert "spilled to disk" in client.pipeline([(*SET_POLICY, "allkeys-lru")])[0]
         assert client.call(*GET_POLICY)[1] == b"noeviction"
+
+
+def test_status_tells_evicted_keys_from_unknown_ones(new_cluster):
+    nodes = new_cluster("--max-memory", "16m", "--eviction", "s3fifo").start(4)
+    count = 3000
+    assert fill(nodes[0], count) is None
+    with Connection(nodes[1].resp) as client:
+        hits = sum(client.call("GET", f"k{n}") is not None for n in range(count))
+        status = json.loads(nodes[2].get("/v1/status"))
+        assert 0 < hits < count and status["hit_ratio"] == pytest.approx(hits / count)
+        assert status["evicted_miss_ratio"] > 0.7
+        for n in range(count - hits):
+            client.call("GET", f"unknown{n}")
+        info = dict(line.split(b":") for line in client.call("INFO", "stats").splitlines()[1:])
+    metrics = nodes[1].metrics()
+    share = metrics["keyspace_evicted_misses_total"] / metrics["keyspace_sampled_misses_total"]
+    assert share == pytest.approx(status["evicted_miss_ratio"] / 2, abs=0.1)
+    assert float(info[b"recent_evicted_miss_ratio"]) == pytest.approx(share, abs=0.001)
+    assert "recently evicted: " in nodes[3].run("status")[1]

@@ -1,7 +1,7 @@
 // The cluster view. It polls the status, the topology and the jobs while the tab is visible.
 import { getJSON, pause, untilVisible } from "./api.js";
 import { badge, fill, h, notice, patch, setTitle } from "./dom.js";
-import { count, sentence, timeOfDay } from "./format.js";
+import { count, percent, sentence, timeOfDay } from "./format.js";
 import { jobTable, memberTable, moveList } from "./tables.js";
 import { Rates } from "./rates.js";
 import { replicaHealth, ring } from "./ring.js";
@@ -50,6 +50,15 @@ function membersOf(status, topology) {
   });
 }
 
+function ratioTiles(status) {
+  return [
+    ["Hit ratio", status.hit_ratio, "in 5 minutes"],
+    ["Recently evicted", status.evicted_miss_ratio, "of misses"],
+    ["Indexed", status.indexed_ratio, "of stored bytes"],
+  ].map(([label, ratio, unit]) => h(".card.tile",
+    h("h2", label), h("p", h("strong", percent(ratio)), " ", h("span.note", unit))));
+}
+
 class ClusterView {
   status = new Source("status", "This needs a token that may read all keys.");
   topology = new Source("topology?owners=true", "This needs a token with the role admin.");
@@ -96,7 +105,8 @@ class ClusterView {
     const members = status || topology ? membersOf(status, topology) : [];
     const up = members.filter(({ condition }) => condition === "up").length;
     this.drawHeading(status, topology);
-    patch(this.parts.tiles, status && this.rates.tiles(status.members));
+    patch(this.parts.tiles, status && this.rates.tiles(status.members),
+      status && h(".ratios", ratioTiles(status)));
     this.parts.tiles.classList.toggle("stale", Boolean(this.status.error));
     this.card("ring", "Partitions", this.topology,
       () => [ring(topology, members), replicaHealth(topology, members)]);

@@ -6,6 +6,8 @@ export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "
 
 export const rate = (value) => number(value < 10 ? +value.toFixed(1) : Math.round(value));
 
+export const percent = (ratio) => (ratio === null ? "–" : `${(100 * ratio).toFixed(1)}%`);
+
 export function size(bytes) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));

@@ -21,6 +21,10 @@ package struct NodeHealth: Hashable, Sendable, Codable {
     /// The bytes of live records in memory and spilled, as stored and without compression.
     package var storedBytes = 0
     package var originalBytes = 0
+    /// The part of `storedBytes` that a grep index covers.
+    package var indexedBytes = 0
+    /// The client reads that the node has served in the last five minutes.
+    package var recentReads = ReadCounts()
 
     package init() {}
 }

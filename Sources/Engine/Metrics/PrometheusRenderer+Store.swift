@@ -42,12 +42,20 @@ extension PrometheusRenderer {
             "keyspace_hits_total",
             "Key reads (such as GET) through this node that found a value. Reads inside scripts, "
                 + "transactions and atomic commands are not counted.",
-            metrics.hits)
+            metrics.reads.hits)
         report.counter(
             "keyspace_misses_total",
             "Key reads (such as GET) through this node that found no value. Reads inside scripts, "
                 + "transactions and atomic commands are not counted.",
-            metrics.misses)
+            metrics.reads.misses)
+        report.counter(
+            "keyspace_sampled_misses_total",
+            "Misses through this node on keys that it owns. Only these are checked for eviction.",
+            metrics.reads.sampledMisses)
+        report.counter(
+            "keyspace_evicted_misses_total",
+            "Sampled misses on recently evicted keys. More memory would avoid most of them.",
+            metrics.reads.evictedMisses)
         report.counter(
             "listing_records_total",
             "Stored records whose keys this node read for KEYS, SCAN and similar commands, "

@@ -25,6 +25,7 @@ extension Node {
     /// memory usage.
     package var health: NodeHealth {
         var health = NodeHealth(context, replica)
+        health.recentReads = recentReads
         let behind = replica.partitions.behindCount
         let condition =
             notReadyReason.map { "not ready: \($0)" } ?? problem
@@ -35,6 +36,8 @@ extension Node {
             context.secondClusterWarning ?? SettingsComparison(context)?.problem ?? condition
         return health
     }
+
+    package var recentReads: ReadCounts { readWindow.recent(of: context.metrics.reads) }
 
     /// Whether any read, write or atomic command is still waiting for its outcome.
     package var hasRequestsInFlight: Bool {

@@ -87,6 +87,7 @@ package struct Node: ~Copyable {
     package internal(set) var gossipFilter: GossipFilter
     /// Tracks whether the memory limit is causing writes to be rejected.
     var memoryMonitor = OutOfMemoryMonitor()
+    var readWindow = ReadWindow()
     /// Authenticates clients, and holds the users and tokens (rules U1–U3).
     package var access = AccessControl()
     /// Scripts, by the SHA-1 hash that EVALSHA uses.
@@ -450,6 +451,7 @@ extension Node {
         reporter.tick(&context, replica)
         indexer.tick(&context, &replica)
         memoryMonitor.tick(&context, replica)
+        readWindow.tick(context.metrics.reads, at: context.now.instant)
         tickRebalancing()
         clockSync.detectSilentPeers(
             hasRequests: context.isServingClients || atomicCommands.hasForwarded,

@@ -144,8 +144,8 @@ enum InfoReport {
             "connections": metrics.connections, "commands": metrics.requests,
             "input": metrics.process.bytesReceived, "output": metrics.process.bytesSent,
             "rejected": metrics.connectionsRejected, "expired": UInt64(store.expiredKeys),
-            "evicted": UInt64(store.evictions.total), "hits": metrics.hits,
-            "misses": metrics.misses, "evictedClients": metrics.evictedClients,
+            "evicted": UInt64(store.evictions.total), "hits": metrics.reads.hits,
+            "misses": metrics.reads.misses, "evictedClients": metrics.evictedClients,
         ]
     }
 
@@ -166,11 +166,18 @@ enum InfoReport {
             "rejected_connections": count("rejected"), "expired_keys": count("expired"),
             "evicted_keys": count("evicted"), "keyspace_hits": count("hits"),
             "keyspace_misses": count("misses"), "evicted_clients": count("evictedClients"),
+            "recent_hit_ratio": fraction(node.recentReads.hitRatio),
+            "recent_evicted_miss_ratio": fraction(node.recentReads.evictedMissRatio),
             "pubsub_channels": String(node.pubSub.subscriptions.channelCount),
             "pubsub_patterns": String(node.pubSub.subscriptions.patternCount),
             "sync_full": "0", "sync_partial_ok": "0", "sync_partial_err": "0",
             "latest_fork_usec": "0", "migrate_cached_sockets": "0",
         ])
+    }
+
+    /// Formats an undefined ratio as zero, like Redis, because monitoring tools expect a number.
+    private static func fraction(_ ratio: Double) -> String {
+        (Int64(exactly: (ratio * 10_000).rounded()) ?? 0).fixedPoint(decimals: 4)
     }
 
     private static func kilobytes(_ bytes: UInt64) -> String {

@@ -2,6 +2,7 @@ package import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineDocuments
 package import GrepvineGossip
+import GrepvineStorage
 
 /// State shared by a node's components: identity, clocks, peers, timers and pending output.
 ///
@@ -237,12 +238,15 @@ extension NodeContext {
     }
 
     /// Returns the entry that a client's read has found, and counts a hit or a miss.
-    package mutating func entry(from outcome: ReadCoordinator.Outcome, mayBeStale: Bool) -> Entry? {
+    package mutating func entry(
+        from outcome: ReadCoordinator.Outcome, of key: Key, mayBeStale: Bool,
+        _ replica: borrowing LocalReplica
+    ) -> Entry? {
         guard case .value(let record) = outcome else {
-            metrics.misses += 1
+            replica.countMiss(replica.store.hash(of: key), &self)
             return nil
         }
-        metrics.hits += 1
+        metrics.reads.hits += 1
         return Entry(
             value: record.value, contentType: record.contentType, version: record.version,
             expiry: record.expiry, mayBeStale: mayBeStale)

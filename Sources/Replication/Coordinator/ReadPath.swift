@@ -331,7 +331,10 @@ package struct ReadPath: ~Copyable {
             let isStale = read.coordinator.mayBeStale
             for request in [request] + others {
                 context.reply(
-                    failure ?? .entry(context.entry(from: outcome, mayBeStale: isStale)),
+                    failure
+                        ?? .entry(
+                            context.entry(from: outcome, of: read.key, mayBeStale: isStale, replica)
+                        ),
                     to: request)
             }
         case .watch(let request, let earlier):
@@ -977,9 +980,9 @@ extension ReadPath {
         }
         fastPath.finish(at: index)
         if found == nil, buffered == nil {
-            context.metrics.misses += 1
+            replica.countMiss(read.hash, &context)
         } else {
-            context.metrics.hits += 1
+            context.metrics.reads.hits += 1
         }
         if read.usesFastReply, buffered == nil, let found, !found.contentType.isChunked,
             found.valueLength <= Self.maxFastPathValueSize

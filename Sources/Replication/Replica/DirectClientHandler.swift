@@ -141,7 +141,7 @@ package struct DirectClientHandler {
                     id, key, hash, wantsValue: wantingValues, timestamp: timestamp, to: outbox,
                     &context) : nil
             if let state {
-                if wantingValues { recordMetrics(state, key, &context) }
+                if wantingValues { recordMetrics(state, key, hash, &context, replica) }
             } else {
                 read(key, id, epoch: epoch, wantsValue: wantingValues, &output, &context, &replica)
             }
@@ -167,11 +167,15 @@ package struct DirectClientHandler {
         _ output: inout IOBuffer,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
+        let partition = Slot(of: key.bytes).partition
         let (body, reply) =
-            context.admitsClient(epoch: epoch, for: Slot(of: key.bytes).partition)
+            context.admitsClient(epoch: epoch, for: partition)
             ? replica.replicaRead(key, wantsValue: wantsValue, &context)
             : (ReadReplyMessage(nil).encoded(), nil)
-        if wantsValue, let reply { recordMetrics(reply.state, key, &context) }
+        if wantsValue, let reply {
+            let hash = replica.store.hash(of: key, partition: partition)
+            recordMetrics(reply.state, key, hash, &context, replica)
+        }
         let header = context.header(of: .readReply, request: id, timestamp: context.clockForClients)
         output.appendFrame(header, body: body)
     }
@@ -184,10 +188,12 @@ package struct DirectClientHandler {
     /// Counts a read. Only the owner that was asked for the value counts it, so each read is
     /// counted once.
     private func recordMetrics(
-        _ state: ReplicaReadReply.State, _ key: UnsafeRawBufferPointer, _ context: inout NodeContext
+        _ state: ReplicaReadReply.State, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         context.countRequest(for: key)
-        if state == .value { context.metrics.hits += 1 } else { context.metrics.misses += 1 }
+        guard state == .value else { return replica.countMiss(hash, &context) }
+        context.metrics.reads.hits += 1
     }
 }
 

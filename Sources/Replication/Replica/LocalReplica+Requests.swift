@@ -224,12 +224,20 @@ extension LocalReplica {
                 return .needsCoordinator
             }
             context.countRequest(for: key)
-            context.metrics.misses += 1
+            countMiss(hash, &context)
             return .absent
         }
         context.countRequest(for: key)
-        context.metrics.hits += 1
+        context.metrics.reads.hits += 1
         return .value(record)
+    }
+
+    /// Counts a client's read that found no value.
+    func countMiss(_ hash: KeyHash, _ context: inout NodeContext) {
+        context.metrics.reads.misses += 1
+        guard context.isOwner(of: hash.partition) else { return }
+        context.metrics.reads.sampledMisses += 1
+        if store.wasRecentlyEvicted(hash) { context.metrics.reads.evictedMisses += 1 }
     }
 
     /// Whether the local replica alone satisfies the consistency level.

@@ -145,7 +145,7 @@ extension NodeContext {
         var activity = NodeActivity()
         let uptime = now.wall - metrics.started
         activity.uptimeMilliseconds = max(0, Int(clamping: uptime.wholeMilliseconds))
-        activity.reads = Int(clamping: metrics.hits + metrics.misses)
+        activity.reads = Int(clamping: metrics.reads.hits + metrics.reads.misses)
         activity.writes = Int(clamping: metrics.writes + metrics.atomicCommands)
         activity.greps = Int(clamping: metrics.grep.greps)
         return activity
@@ -164,5 +164,6 @@ extension NodeHealth {
         let statistics = replica.store.statistics
         evictions = Int(clamping: statistics.evictions.unread)
         (storedBytes, originalBytes) = (statistics.storedBytes, statistics.originalBytes)
+        indexedBytes = statistics.searchIndexedBytes
     }
 }

@@ -47,8 +47,8 @@ public struct GrepvineServerMetrics: Hashable, Sendable {
         let evicted = node.store.statistics.evictions
         (keys, memoryUsed, memoryLimit) = (health.keys, health.memory, health.memoryLimit)
         requests = Int(clamping: metrics.requests)
-        hits = Int(clamping: metrics.hits)
-        misses = Int(clamping: metrics.misses)
+        hits = Int(clamping: metrics.reads.hits)
+        misses = Int(clamping: metrics.reads.misses)
         writes = Int(clamping: metrics.writes)
         readFailures = Int(clamping: metrics.readFailures)
         writeFailures = Int(clamping: metrics.writeFailures)

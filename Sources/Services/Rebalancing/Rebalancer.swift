@@ -79,7 +79,7 @@ package struct Rebalancer {
     /// Updates `isServingClients`. `lastServed` is when this node last served as a replica.
     package mutating func measureLoad(lastServed: Instant?, _ context: inout NodeContext) {
         let served =
-            context.metrics.hits &+ context.metrics.misses &+ context.metrics.writes
+            context.metrics.reads.hits &+ context.metrics.reads.misses &+ context.metrics.writes
             &+ context.metrics.atomicCommands
         context.isServingClients =
             served != servedAtLastTick

@@ -438,7 +438,7 @@ extension KeyTracker {
             let response = Response.failure(context.failure(for: failure))
             return context.reply(response, to: id)
         }
-        let entry = context.entry(from: outcome, mayBeStale: false)
+        let entry = context.entry(from: outcome, of: key, mayBeStale: false, replica)
         let state = KeyState(version: outcome.version ?? .zero, exists: entry != nil)
         let isHeld = hold(
             VersionedKey(key: key, state: state), for: id.session, readAt: start, &context, &replica

@@ -3,7 +3,7 @@ import GrepvineReports
 
 extension ClusterHealth {
     private static let limitNote =
-        "\nlimit is 3/4 of --max-memory; the rest is reserved for compaction\n"
+        "\nlimit is the part of --max-memory that is not reserved for compaction\n"
 
     func text(_ layout: TextLayout = .standard) -> String {
         var text = isHealthy ? "healthy\n" : "unhealthy\n"
@@ -16,7 +16,20 @@ extension ClusterHealth {
         text += "\n" + layout.paragraph(title)
         return text + layout.table(columns, nodes.map(\.row), leftAligned: 3, split: 3)
             + (nodes.contains { $0.health?.memoryLimit != nil } ? Self.limitNote : "")
-            + memoryTable(layout) + compressionTable(layout)
+            + memoryTable(layout) + compressionTable(layout) + ratios(layout)
+    }
+
+    /// Shows those ratios of the whole cluster that are defined.
+    private func ratios(_ layout: TextLayout) -> String {
+        func line(_ name: String, _ ratio: Double, of whole: String) -> String {
+            guard let tenths = Int64(exactly: (ratio * 1000).rounded()) else { return "" }
+            return layout.paragraph("\(name): \(tenths.fixedPoint(decimals: 1))% of \(whole)")
+        }
+        let text =
+            line("hit ratio", recentReads.hitRatio, of: "the reads in the last 5 minutes")
+            + line("recently evicted", recentReads.evictedMissRatio, of: "the misses")
+            + line("indexed", indexedRatio, of: "the stored bytes")
+        return text.isEmpty ? "" : "\n" + text
     }
 
     /// Shows the size of the data on the members that have compressed values.

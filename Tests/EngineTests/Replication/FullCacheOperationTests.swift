@@ -53,4 +53,29 @@ struct FullCacheOperationTests {
         let reply = cluster.client.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
         #expect(reply.hasPrefix("-ERR") && reply.contains("spilled to disk"))
     }
+
+    @Test(
+        "a read counts once in the cluster, and only an owner samples a miss",
+        arguments: ["ONE", "QUORUM", "ALL"], [2, 3])
+    func countsOnce(level: String, owners: Int) {
+        let cluster = ThreeNodeCluster(owners: owners)
+        _ = cluster.call([["SET", "k", "v"]])
+        _ = cluster.call([["CONSISTENCY", level], ["GET", "k"], ["GET", "a"], ["GET", "b"]])
+        var expected = ReadCounts()
+        (expected.hits, expected.misses, expected.sampledMisses) = (1, 2, owners == 3 ? 2 : 0)
+        let counts = cluster.nodes.map { $0.node.recentReads }
+        #expect(counts == [expected, ReadCounts(), ReadCounts()])
+    }
+
+    @Test("reads leave the window after five minutes")
+    func window() {
+        var (window, totals) = (ReadWindow(), ReadCounts())
+        for second in 0...1000 {
+            totals.hits = UInt64(second)
+            totals.misses = UInt64(min(second, 700))
+            window.tick(totals, at: Instant.start + .seconds(second))
+        }
+        let recent = window.recent(of: totals)
+        #expect(recent.hits == 300 && recent.misses == 0)
+    }
 }

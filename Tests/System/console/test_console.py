@@ -305,6 +305,8 @@ def test_the_cluster_page_shows_rates_jobs_a_join_and_failures(new_cluster, cons
     page = console(nodes[0], "?view=cluster")
     shows(page, ".title", "Healthy", "a healthy cluster")
     shows(page, ".legend dd", ["1,024", "0", "0", "0"], "all partitions have their replicas")
+    nodes[1].request("GET", "/v1/keys/absent")
+    shows(page, ".tile:has-text('Hit ratio') strong", "0.0%", "the only read was a miss")
     writes = page.locator(".tile:has-text('Writes') strong")
 
     def is_counted():

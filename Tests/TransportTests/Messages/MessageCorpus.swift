@@ -249,6 +249,7 @@ enum MessageCorpus {
         report.activity = activity
         report.memoryUses = [MemoryUse("store", 1 << 33), MemoryUse("clients.greps", 0)]
         (report.storedBytes, report.originalBytes) = (5, 1 << 34)
+        (report.indexedBytes, report.recentReads.hits) = (4, 1 << 40)
         return report
     }()
 

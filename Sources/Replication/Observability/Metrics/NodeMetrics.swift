@@ -48,8 +48,7 @@ package struct NodeMetrics: Sendable {
     package var residentBytes = 0
     package var requests: UInt64 = 0
     package var operations = OperationMetrics()
-    package var hits: UInt64 = 0
-    package var misses: UInt64 = 0
+    package var reads = ReadCounts()
     /// Records whose keys were read for KEYS, SCAN and similar commands.
     package var listedRecords: UInt64 = 0
     package var writes: UInt64 = 0
