@@ -672,6 +672,10 @@ extension Server {
             markDirty(session)
         }
         fastPathReplies.removeAll()
+        // If the two buffers took turns, both would grow to the size of the largest batch.
+        if node.context.replies.fastPath.isEmpty {
+            swap(&fastPathReplies, &node.context.replies.fastPath)
+        }
     }
 
     private func perform(_ effect: NodeEffect) {

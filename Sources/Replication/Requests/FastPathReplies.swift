@@ -55,7 +55,7 @@ package struct FastPathReplies: ~Copyable {
     package mutating func removeAll() {
         replies.removeAll(keepingCapacity: replies.capacity < 1 << 14)
         records.removeAll()
-        records.shrink(keeping: 1 << 20)
+        records.shrink(keeping: 2 * IOBuffer.outputHighWaterMark)
     }
 }
 
