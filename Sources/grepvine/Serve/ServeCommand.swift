@@ -27,8 +27,12 @@ extension Command {
     ) { invocation in
         let plan = try ServePlan(invocation.values, invocation.console)
         // On a small node, the blocks that malloc retains would be a large part of the process.
-        let clientMemory = plan.base.node.limits.clientMemory
-        if clientMemory < 256 << 20 { grepvine_limit_heap_blocks(Int32(clientMemory / 32)) }
+        let limits = plan.base.node.limits
+        if limits.clientMemory < 256 << 20 {
+            // Below 512 KiB, ordinary buffers would be mapped and faulted in for every use.
+            let share = max(512 << 10, (limits.maxMemory ?? .max) / 64)
+            grepvine_limit_heap_blocks(Int32(min(limits.clientMemory / 32, share)))
+        }
         try plan.spanExporter?.start()
         defer { plan.spanExporter?.stop() }
         try ServiceThread.supervise(on: invocation.console) {
