@@ -67,10 +67,17 @@ struct PendingFastRead {
         if forValue { queriedForValue |= 1 << UInt16(ownerIndex) }
     }
 
-    /// Records a replica's reply. Returns false if its version differs from that of earlier
-    /// replies.
+    /// Whether a replica's version gives the same result as the replies so far. A client's read is
+    /// a miss if no replica has a record, even if their eviction floors differ (rule E1).
+    func agrees(with other: Version) -> Bool {
+        guard let version else { return false }
+        func lacksRecord(_ version: Version) -> Bool { version == .zero || version.isUpperBound }
+        return version == other || quorumRead == nil && lacksRecord(version) && lacksRecord(other)
+    }
+
+    /// Records a replica's reply. Returns false if it disagrees with earlier replies.
     mutating func recordReply(_ version: Version, from ownerIndex: Int) -> Bool {
-        guard self.version ?? version == version else { return false }
+        guard self.version == nil || agrees(with: version) else { return false }
         self.version = version
         replied |= 1 << UInt16(ownerIndex)
         return true

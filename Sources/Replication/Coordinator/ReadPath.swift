@@ -972,7 +972,7 @@ extension ReadPath {
             let key = key(of: index)
             let record = replica.load(key, read.hash, &context)
             let reply = replica.fastReadReply(key, record, read.hash.partition, context)
-            guard let reply, reply.version == read.version, !replica.promises.isLocked(read.hash)
+            guard let reply, read.agrees(with: reply.version), !replica.promises.isLocked(read.hash)
             else {
                 return fallBack(index, &context, &replica)
             }

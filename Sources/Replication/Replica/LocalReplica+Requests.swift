@@ -114,8 +114,7 @@ extension LocalReplica {
     }
 
     /// Fast-path variant of `readReply`. Returns nil if the reply needs more than a version: the
-    /// replica is recovering, or the value was evicted or has expired. The owners' clocks decide
-    /// expiry together.
+    /// replica is recovering, or the value has expired. The owners' clocks decide expiry together.
     @inline(__always)
     func fastReadReply(
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
@@ -128,9 +127,7 @@ extension LocalReplica {
             return (record.version, .value)
         }
         let reply = readReply(key, record, partition, context)
-        guard !reply.isRecovering, reply.state != .evicted, reply.state != .expired else {
-            return nil
-        }
+        guard !reply.isRecovering, reply.state != .expired else { return nil }
         return (reply.version, reply.state)
     }
 
@@ -161,10 +158,14 @@ extension LocalReplica {
 
     /// Appends the key's version or record to a batched reply and returns its state. Returns nil
     /// and appends nothing if the read needs a separate `readReply` frame.
+    ///
+    /// - Parameter isForPeer: Whether an eviction may be reported by its upper bound alone. A
+    ///   client would take that for the version of a record.
     @inline(__always)
     mutating func appendBatchedReply(
         _ id: UInt64, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, wantsValue: Bool,
-        timestamp: HybridTimestamp, to outbox: Outbox, _ context: inout NodeContext
+        isForPeer: Bool = false, timestamp: HybridTimestamp, to outbox: Outbox,
+        _ context: inout NodeContext
     ) -> ReplicaReadReply.State? {
         guard context.isOwner(of: hash.partition), !promises.isLocked(hash) else { return nil }
         // Avoid loading or decompressing a value that is too large for a batched reply.
@@ -181,6 +182,7 @@ extension LocalReplica {
                 context.header(of: .readBatchReply, timestamp: timestamp), .readBatchReply, id,
                 record.encoded)
         } else {
+            guard isForPeer || reply.state != .evicted else { return nil }
             let version = reply.version
             withUnsafeBytes(of: (version.clock.rawValue.littleEndian, version.origin.littleEndian))
             {

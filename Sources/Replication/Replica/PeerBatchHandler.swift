@@ -56,8 +56,8 @@ package struct PeerBatchHandler {
                 continue
             }
             let state = replica.appendBatchedReply(
-                id, key, hash, wantsValue: wantingValues, timestamp: context.clock.latest,
-                to: outbox, &context)
+                id, key, hash, wantsValue: wantingValues, isForPeer: true,
+                timestamp: context.clock.latest, to: outbox, &context)
             guard state == nil else { continue }
             // An individual reply moves the read to the general path, where it can wait.
             let reply =

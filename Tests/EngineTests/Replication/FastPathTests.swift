@@ -73,6 +73,35 @@ struct FastPathTests {
             cluster.value(of: "k", at: 3 - ahead) == "newer", "read repair updates the stale owner")
     }
 
+    /// Evicts a key from one replica, up to a time that is some milliseconds ahead.
+    private func evict(_ key: Key, from test: TestNode, ahead: Int) {
+        let limit = Version.upperBound(HybridTimestamp(test.now.wall + .milliseconds(ahead)))
+        test.change { node in
+            let hash = node.replica.store.hash(of: key)
+            key.bytes.withUnsafeBytes { node.replica.evict($0, hash, upTo: limit) }
+        }
+    }
+
+    @Test(
+        "a miss takes one round trip, even if the eviction floors differ (E1)", arguments: [2, 3])
+    func evictedKey(owners: Int) {
+        let cluster = ThreeNodeCluster(owners: owners) { $0.limits.eviction = .s3fifo }
+        _ = cluster.call([["SET", "k", "v"], ["SET", "l", "v"]])
+        for index in 3 - owners..<3 { evict("k", from: cluster.nodes[index], ahead: 1 + index) }
+        let (reply, frames) = cluster.call([["GET", "k"], ["GET", "l"]])
+        #expect(reply == "$-1\r\n$1\r\nv\r\n")
+        #expect(frames[.read] == nil && frames[.readReply] == nil)
+    }
+
+    @Test("the general path decides between a record and an eviction", arguments: [[0], [1, 2]])
+    func partlyEvictedKey(evicting: [Int]) {
+        let cluster = ThreeNodeCluster { $0.limits.eviction = .s3fifo }
+        _ = cluster.call([["SET", "k", "v"]])
+        for index in evicting { evict("k", from: cluster.nodes[index], ahead: 1) }
+        let (reply, frames) = cluster.call([["GET", "k"]])
+        #expect(reply == "$-1\r\n" && frames[.read, default: 0] > 0)
+    }
+
     @Test("a non-owner reads large values individually")
     func nonOwnerLargeValues() {
         let cluster = ThreeNodeCluster(owners: 2)
