@@ -116,8 +116,9 @@ extension ClusterHealth.MemberHealth {
         if member.recoveringPartitions > 0 {
             return "\(member.name) is recovering \(member.recoveringPartitions) partitions"
         }
-        guard let health, let memoryLimit = health.memoryLimit, !health.evicts,
-            Double(health.memory) >= Double(memoryLimit) * Self.fullThreshold
+        guard let health, let memoryLimit = health.memoryLimit,
+            Double(health.memory) - Double(health.evictableBytes) >= Double(memoryLimit)
+                * Self.fullThreshold
         else { return nil }
         return "\(member.name) is out of memory and rejects writes:"
             + " \(ByteSizeFormat.approximate(health.memory)) of"

@@ -11,6 +11,7 @@ struct RecordCounters: ~Copyable {
     private(set) var totals = PartitionCounters()
     /// The key counts of databases other than 0, by database number and then by partition.
     private var databases: [Int: [DatabaseSize]] = [:]
+    var candidates = EvictionCandidates()
 
     init() {
         partitions = .allocate(capacity: Partition.count)
@@ -77,6 +78,9 @@ struct RecordCounters: ~Copyable {
         let (isTombstone, expiry) = (source.kind == .tombstone, source.storedExpiry)
         partitions[number].add(isTombstone, expiry, source.version.clock, size)
         totals.add(isTombstone, expiry, source.version.clock, size)
+        candidates.count(
+            source.key, source.contentType, isTombstone: isTombstone, expires: expiry != 0,
+            size: size)
         guard !isTombstone else { return }
         countValue(source.key, source.contentType, number, expires: expiry != 0, by: 1)
     }
@@ -87,13 +91,17 @@ struct RecordCounters: ~Copyable {
         let (isTombstone, expiry) = (record.isTombstone, record.expiryMilliseconds)
         partitions[number].remove(isTombstone, expiry, record.size)
         totals.remove(isTombstone, expiry, record.size)
+        candidates.count(record, by: -1)
         guard !isTombstone else { return }
         countValue(record.key, record.contentType, number, expires: expiry != 0, by: -1)
     }
 
-    mutating func resizeValue(in partition: Partition, from old: Int, to new: Int) {
-        partitions[Int(partition.number)].resize(from: old, to: new)
-        totals.resize(from: old, to: new)
+    /// Counts the compressed copy of a value in place of the stored record.
+    mutating func replace(_ stored: RecordView, by copy: RecordView) {
+        partitions[Int(copy.partition.number)].resize(from: stored.size, to: copy.size)
+        totals.resize(from: stored.size, to: copy.size)
+        candidates.count(stored, by: -1)
+        candidates.count(copy, by: 1)
     }
 
     mutating func setEarliestExpiry(_ milliseconds: Int64, in number: Int) {
@@ -124,6 +132,7 @@ struct RecordCounters: ~Copyable {
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
         totals = PartitionCounters()
         databases = [:]
+        candidates = EvictionCandidates()
     }
 
     /// Counts a value that is internal, or in a database other than 0.

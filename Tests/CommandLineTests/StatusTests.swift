@@ -209,7 +209,7 @@ struct StatusTests {
                     + " raise --max-memory") == true)
         let evicting = problems { node in
             node.health?.memory = 47 << 20
-            node.health?.evicts = true
+            node.health?.evictableBytes = 2 << 20
         }
         #expect(evicting == [])
     }

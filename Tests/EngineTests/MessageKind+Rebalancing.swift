@@ -17,7 +17,7 @@ extension MessageKind {
         var report = RebalanceReport()
         (report.flags, report.epoch, report.settingsVersion) = ([.isReceiving, .isVoter], 9, 2)
         (report.dataBytes, report.capacityBytes, report.receivedBytes) = (5, 1 << 40, 7)
-        (report.savedBytes, report.maxUncompressedBytes) = (3, 4)
+        (report.savedBytes, report.maxUncompressedBytes, report.evictableBytes) = (3, 4, 2)
         report.copied.insert(Partition(number: 0))
         report.caughtUp.insert(Partition(number: 1023))
         return report

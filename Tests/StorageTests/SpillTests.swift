@@ -100,8 +100,10 @@ struct SpillTests {
         for number in 0..<count {
             #expect(Self.put(number, number + 1, Self.value(number, 1), in: &store) == .accepted)
         }
-        let (kept, evictable) = (store.liveKeys, store.evictableBytes)
+        let (kept, evictable) = (store.liveKeys, store.excessBytes)
         #expect(evictable > Self.limit)
+        let (inMemory, live) = (store.counters.candidates.bytes, store.liveBytes)
+        #expect((live / 2..<live).contains(inMemory), "spilled values are no candidates")
         store.setEvictionMode(.evicting)
         let remaining = store.liveKeys
         #expect(kept == count && remaining < count / 3)

@@ -31,3 +31,14 @@ def test_a_queue_and_locks_survive_eviction_and_a_restart(new_cluster):
         assert client.call("LRANGE", "queue", 0, -1) == jobs
         assert all(client.call("GET", f"lock:{n}") == b"%d" % n for n in range(300))
         assert client.call("GET", "c:0:0") is None
+
+
+def test_a_node_leaves_a_full_cache_without_losing_other_keys(new_cluster):
+    first, *_, last = new_cluster("--max-memory", "16m", "--eviction", "volatile-s3fifo").start(4)
+    kept = {f"kept:{n}": os.urandom(8000) for n in range(500)}
+    with Connection(first.resp) as client:
+        for key, value in kept.items():
+            cache = [("SET", f"{key}:{i}", os.urandom(8000), "EX", 9999) for i in range(5)]
+            assert set(client.pipeline([("SET", key, value), *cache])) == {b"OK"}
+        first.require("leave", last.name)
+        assert [key for key, value in kept.items() if client.call("GET", key) != value] == []

@@ -70,6 +70,16 @@ package enum InternalKey {
         return (Key(Array(key[(nameEnd + 1)...])), Array(key[(tagEnd + 2)..<nameEnd]))
     }
 
+    /// Returns where the key of the collection starts in the key of a chunk, without allocating.
+    package static func collectionOffset(inChunk key: RawSpan) -> Int? {
+        var isAfterTag = false
+        for offset in 0..<key.byteCount {
+            if isAfterTag, key[offset] == separator { return offset + 1 }
+            if key[offset] == UInt8(ascii: "}") { isAfterTag = true }
+        }
+        return nil
+    }
+
     /// For each partition, `prefix` and the hash tag `{n}` with the smallest number that puts a key
     /// there.
     private static let prefixes: [[UInt8]] = {

@@ -8,12 +8,14 @@ package struct NodeHealth: Hashable, Sendable, Codable {
     package var memory = 0
     /// The limit on `memory` in bytes; nil if there is none.
     package var memoryLimit: Int?
-    /// Whether the node may evict any value at its memory limit. If false, it can become full.
-    package var evicts = false
+    /// The `memory` at which eviction or spilling starts; nil if there is no limit.
+    package var evictionStart: Int?
+    /// The part of `memory` that the node can free by evicting or spilling.
+    package var evictableBytes = 0
     /// Number of unexpired values that the node has chosen to evict since it started.
     package var evictions = 0
-    /// The bytes of data that the node would delete if it began to evict.
-    package var evictableBytes = 0
+    /// The bytes of data that the node would delete if it began to evict any key.
+    package var excessBytes = 0
     /// The node's counters. Only reports that were requested have them.
     package var activity: NodeActivity?
     /// The node's memory usage by category.

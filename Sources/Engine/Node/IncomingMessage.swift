@@ -236,7 +236,7 @@ struct IncomingMessage {
                 &node.replica)
         case .spaceQuery:
             node.replica.compress(toFit: try decode(SpaceQueryMessage.self).need)
-            let reply = SpaceReplyMessage(free: node.replica.freeSpace(node.context))
+            let reply = SpaceReplyMessage(free: node.replica.freeSpace)
             _ = node.context.send(reply, request, to: sender)
         case .spaceReply:
             node.transactions.handleFreeSpace(

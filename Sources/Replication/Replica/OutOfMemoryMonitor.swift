@@ -18,8 +18,7 @@ package struct OutOfMemoryMonitor {
     /// Updates `isFull`, and logs a warning once a minute while memory is full.
     package mutating func tick(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         let rejections = replica.store.rejectedMerges
-        let isAtLimit = replica.store.isFull && context.limits.eviction != .s3fifo
-        if rejections > self.lastRejectionCount || isAtLimit {
+        if rejections > self.lastRejectionCount || replica.store.isOutOfRoom {
             fullUntil = context.now.instant + .seconds(10)
         }
         self.lastRejectionCount = rejections

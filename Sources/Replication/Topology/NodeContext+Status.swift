@@ -159,8 +159,8 @@ extension NodeHealth {
         keys = replica.ownedKeys(context)
         memory = replica.store.usedBytes
         memoryLimit = replica.store.maxUsedBytes
-        evicts = context.limits.eviction == .s3fifo
-        evictableBytes = replica.store.evictableBytes
+        evictableBytes = memory - replica.store.unevictableBytes
+        (evictionStart, excessBytes) = (replica.store.evictionStart, replica.store.excessBytes)
         let statistics = replica.store.statistics
         evictions = Int(clamping: statistics.evictions.unread)
         (storedBytes, originalBytes) = (statistics.storedBytes, statistics.originalBytes)

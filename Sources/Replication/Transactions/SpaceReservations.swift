@@ -143,20 +143,10 @@ struct SpaceClaim {
 }
 
 extension LocalReplica {
-    /// The space that this replica has left for the writes of transactions. A store that evicts, or
-    /// that can still move values to disk, makes room for as much as it can hold.
-    package func freeSpace(_ context: borrowing NodeContext) -> ReplicaSpace {
-        let log = store.segmentLog?.freeBytes ?? .max
-        // The disk is full.
-        if store.isShortOfSpace, !store.isFull { return ReplicaSpace(memory: 0, log: log) }
-        guard let capacity = store.maxUsedBytes else { return ReplicaSpace(memory: .max, log: log) }
-        // Eviction is suspended while the members' settings differ.
-        let evicts = context.limits.eviction == .s3fifo && store.evictionMode == .evicting
-        let keepsInMemory =
-            context.limits.eviction == .volatileS3fifo && store.evictionMode != .spilling
-        let makesRoom = evicts || isPersistent && !keepsInMemory && !store.isFull
-        if makesRoom { return ReplicaSpace(memory: capacity, log: log) }
-        return ReplicaSpace(
-            memory: max(0, capacity - store.usedBytes), log: min(log, store.maxTransactionBytes))
+    /// The space that this replica has left for the writes of transactions.
+    package var freeSpace: ReplicaSpace {
+        ReplicaSpace(
+            memory: store.segmentLog?.isOutOfSpace == true ? 0 : max(0, store.room),
+            log: min(store.segmentLog?.freeBytes ?? .max, store.maxTransactionBytes))
     }
 }

@@ -736,7 +736,7 @@ extension TransactionCoordinator {
         }
         var claim = SpaceClaim(run.records, replacing: sizes, run.admission, context)
         replica.compress(toFit: claim.need(on: context.id).memory)
-        spaceReservations.record(free: replica.freeSpace(context), of: context.id, now: now)
+        spaceReservations.record(free: replica.freeSpace, of: context.id, now: now)
         for owner in claim.growth.keys.sorted() where context.isReachable(owner) {
             let (isLocal, need) = (owner == context.id, claim.need(on: owner))
             if spaceReservations.reserve(need, on: owner, isCurrent: isLocal, now: now) {

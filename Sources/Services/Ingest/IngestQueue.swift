@@ -75,8 +75,8 @@ package struct IngestQueue {
     ) throws(Failure) -> Bool {
         let (now, capacity) = (context.now.instant, replica.store.maxUsedBytes ?? Int.max)
         let hasRefused = lastRefusal.map { now - $0 < .seconds(300) } ?? false
-        var free = replica.freeSpace(context).memory
-        // A store that evicts or spills reports its whole capacity as free.
+        var free = replica.freeSpace.memory
+        // A store that spills reports its whole capacity as free.
         let isShort = hasRefused ? free < capacity : !isStream && free < capacity / 2
         guard isShort, let topology = context.topology else { return false }
         let replicas = topology.owners(of: Partition(number: 0)).count
@@ -84,7 +84,8 @@ package struct IngestQueue {
             let limit = SettingsComparison(context)?.majorityMemoryLimit
         {
             // All members hold the same data, so smaller ones are full first.
-            free = max(0, min(free, limit / 4 * 3 - replica.store.usedBytes))
+            let room = RecordStore.capacity(forLimit: limit) - replica.store.unevictableBytes
+            free = max(0, min(free, room))
         }
         guard free < Self.maxHeldSize else { return false }
         // A quarter is added to all documents for the search index and for uneven placement.

@@ -143,7 +143,7 @@ extension ClusterView {
                 + " \(fullest.capacity) (--max-memory, or the free space of its disk)", .overloaded)
     }
 
-    /// The expected size of a member at the end of a plan, and its limit.
+    /// The expected size of a member at the end of a plan, less what it can evict, and its limit.
     private struct ExpectedSize {
         let member: Member
         let bytes: Int
@@ -160,16 +160,21 @@ extension ClusterView {
             for owner in topology.owners(of: partition) { gains[owner, default: 0] -= 1 }
         }
         let (stored, saved) = (perPartition(\.dataBytes), perPartition(\.savedBytes))
+        let unevictable = perPartition { $0.dataBytes - $0.evictableBytes }
+        let unevictableSaved = Int(Double(saved) * Double(unevictable) / Double(max(1, stored)))
         return next.members.compactMap { member in
             guard let report = reports[member.id], let capacity = report.capacityBytes else {
                 return nil
             }
             let gain = gains[member.id, default: 0] - report.copied.count
             guard gain > 0 else { return nil }
+            let (held, stored, saved) =
+                report.flags.contains(.evicts)
+                ? (report.dataBytes - report.evictableBytes, unevictable, unevictableSaved)
+                : (report.dataBytes, stored, saved)
             // Values arrive uncompressed, and can shrink as much as they did on their senders.
             let growth = gain * stored + min(gain * saved, report.maxUncompressedBytes)
-            return ExpectedSize(
-                member: member, bytes: report.dataBytes + growth, capacity: capacity)
+            return ExpectedSize(member: member, bytes: held + growth, capacity: capacity)
         }.max { $0.load < $1.load }
     }
 

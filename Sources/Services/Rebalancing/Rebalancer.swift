@@ -100,9 +100,11 @@ package struct Rebalancer {
         // Sizes change with every write, and matter only roughly.
         func isNear(_ old: Int, _ new: Int) -> Bool { abs(old - new) <= max(1 << 18, old / 64) }
         if isNear(unchanged.dataBytes, report.dataBytes),
-            isNear(unchanged.savedBytes, report.savedBytes)
+            isNear(unchanged.savedBytes, report.savedBytes),
+            isNear(unchanged.evictableBytes, report.evictableBytes)
         {
             (unchanged.dataBytes, unchanged.savedBytes) = (report.dataBytes, report.savedBytes)
+            unchanged.evictableBytes = report.evictableBytes
         }
         if let old = unchanged.capacityBytes, let new = report.capacityBytes, isNear(old, new) {
             unchanged.capacityBytes = new

@@ -179,15 +179,18 @@ extension Simulator {
         count("failed request of the operator")
         clusterOperator.wasWarnedOfDataLoss = failure.code == .dataLoss
         clusterOperator.nextRequestAt = now + Self.second / 5
-        // Under `volatile-s3fifo` moves must fit into the free memory, and the clients keep the
-        // cache full. The operator gives up a final leave if the stores confirm the refusal.
+        // Under `volatile-s3fifo` the keys without an expiry must fit into the remaining nodes.
+        // The operator gives up a final leave if the stores confirm the refusal.
         guard failure.code == .overloaded, plan.evictsOnlyExpiring, !plan.evictsBallast,
             !areFaultsEnabled, clusterOperator.steps == [.leave]
         else { return }
         let sizes = machinesInService.compactMap { $0.process?.node.store.dataBytes }
         let limits = machinesInService.filter { $0 !== clusterOperator.subjects.first }
             .compactMap { $0.process?.node.store.maxUsedBytes }
-        guard sizes.reduce(0, +) > limits.reduce(0, +) else { return }
+        let evictable = machinesInService.compactMap {
+            $0.process?.node.store.evictableBytes(onlyExpiring: true)
+        }
+        guard sizes.reduce(0, +) - evictable.reduce(0, +) > limits.reduce(0, +) else { return }
         log { "operator gives up the leave" }
         count("leave refused for lack of space")
         (clusterOperator.steps, clusterOperator.hasBegunStep) = ([], false)

@@ -168,8 +168,8 @@ extension Simulator {
         else { return }
         count("restart of a full node")
         crash(victim.index)
-        // Records may use three quarters of the limit.
-        victim.configuration.limits.maxMemory = used * 6 / 5
+        let share = Double(RecordStore.capacity(forLimit: used)) / Double(used)
+        victim.configuration.limits.maxMemory = Int(0.9 * Double(used) / share)
         start(victim.index)
         run(until: now + 2 * Self.second)
     }

@@ -15,18 +15,16 @@ extension RecordStore {
 
     /// The memory pressure caused by tombstones. It is `high` when they exceed both 1/8 of the used
     /// memory and 1/32 of the memory limit, and `critical` when they also exceed 1/16 of the limit.
-    /// In a nearly full store, 1/64 of the limit is already `critical`.
+    /// In a store with little room, 1/64 of the limit is already `critical`.
     package var tombstonePressure: TombstonePressure {
         let limit = configuration.memoryLimit ?? Self.assumedLimit
         let bytes = tombstoneBytes
         guard bytes > limit / 64 else { return .none }
-        let used = liveBytes + indexBytes
-        // Being nearly full is critical only if the store cannot free memory by evicting values or
-        // spilling them to disk.
-        if !configuration.evictsOrSpills, used > limit / 16 * 11 { return .critical }
+        let (used, capacity) = (usedBytes, Self.capacity(forLimit: limit))
+        if unevictableBytes > capacity / 12 * 11 { return .critical }
         // This kind of eviction leaves tombstones, which displace further values.
-        if configuration.evictsOnlyExpiring, used > limit / 8 * 5 {
-            return isFull || bytes > limit / 16 ? .critical : .high
+        if configuration.evictsOnlyExpiring, used > capacity / 6 * 5 {
+            return bytes > limit / 16 ? .critical : .high
         }
         guard bytes > max(limit / 32, used / 8) else { return .none }
         return bytes > limit / 16 ? .critical : .high

@@ -257,7 +257,7 @@ extension RecordStore {
             return false
         }
         let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
-        counters.resizeValue(in: copy.partition, from: stored.size, to: copy.size)
+        counters.replace(stored, by: copy)
         if stored.isCompressed { dictionaries.count(stored, by: -1) }
         dictionaries.count(copy, by: 1)
         replace(slot, stored, by: to)

@@ -163,8 +163,7 @@ extension RecordStore {
 
     /// Returns whether an ordinary write that adds this many bytes is certain to be rejected.
     package func refuses(growth: Int) -> Bool {
-        guard !configuration.evictsOrSpills, usedBytes - tombstoneBytes + growth > capacity
-        else { return false }
+        guard evictor.mode != .spilling, growth - tombstoneBytes > room else { return false }
         return configuration.compression == .off || growth > capacity
             || !segments.states.contains { $0.awaitsCompression || $0.compression.hasSkipped }
     }
@@ -173,7 +172,8 @@ extension RecordStore {
     ///
     /// A removal writes its new chunks before the old ones are deleted, and a transaction also
     /// writes a commit record. The reserve therefore covers twice the data of a small store. In a
-    /// large store it covers an expiry time for every key.
+    /// large store it covers an expiry time for every key. The bound is on the bytes in use, not on
+    /// `room`, so that it also holds while eviction is behind.
     func reserveAdmits(_ size: Int, freeing old: Int, _ admission: WriteAdmission) -> Bool {
         guard admission != .ordinary, let reserve = memoryReserve else { return false }
         return usedBytes + size - old <= capacity + (admission == .repair ? reserve / 4 : reserve)
@@ -186,14 +186,14 @@ extension RecordStore {
     /// The bytes that transactions may write in total. Overwriting a compressed value can free
     /// almost nothing, so their net growth is no bound. A quarter of the reserve stays unused.
     package var maxTransactionBytes: Int {
-        guard savedBytes > 0, let reserve = memoryReserve else { return .max }
-        return max(0, capacity + reserve / 4 * 3 - usedBytes)
+        guard savedBytes > 0, !canSpill, let reserve = memoryReserve else { return .max }
+        return max(0, room + reserve / 4 * 3)
     }
 
     /// Whether a store with compressed values has used a quarter of its reserve.
     package var isOvercommitted: Bool {
         guard savedBytes > 0, let reserve = memoryReserve else { return false }
-        return usedBytes > capacity + reserve / 4
+        return room + reserve / 4 < 0
     }
 
     /// Returns whether a write may use the log's reserved space. Repairs stop early enough to leave
@@ -212,8 +212,10 @@ extension RecordStore {
     package var dataBytes: Int { usedBytes + (hasColdValues ? statistics.coldBytes : 0) }
     /// The bytes by which compression has reduced `dataBytes`.
     package var savedBytes: Int { dictionaries.statistics.savedBytes }
-    /// The bytes that eviction would remove: all that were spilled, and those above its threshold.
-    package var evictableBytes: Int { dataBytes - min(usedBytes, evictionThresholds.soft) }
+    /// The bytes that `s3fifo` would remove: all that were spilled, and those above its threshold.
+    package var excessBytes: Int { dataBytes - min(usedBytes, evictionThresholds.soft) }
+    /// The `usedBytes` at which eviction starts; nil if the store has no memory limit.
+    package var evictionStart: Int? { maxUsedBytes == nil ? nil : evictionThresholds.soft }
 
     /// The limit of `usedBytes`; nil if the store has no memory limit.
     package var maxUsedBytes: Int? { configuration.memoryLimit == nil ? nil : capacity }
@@ -224,7 +226,7 @@ extension RecordStore {
     package var isFull: Bool { usedBytes >= capacity - capacity / 64 }
 
     /// The bytes that live records and indexes may use; `Int.max` without a memory limit.
-    var capacity: Int { configuration.memoryLimit.map { $0 / 4 * 3 } ?? .max }
+    var capacity: Int { configuration.memoryLimit.map(Self.capacity(forLimit:)) ?? .max }
 
     /// The memory use at which eviction starts. One owner of each partition normally decides its
     /// evictions. Above `soft`, this node evicts where it is that owner. Above `hard`, it evicts

@@ -56,6 +56,7 @@ extension RecordStore {
         let size = record.stubSize
         guard let stub = segments.append(size, to: .stubs) else { return nil }
         record.writeStub(at: segments.bases.pointer(stub), of: address)
+        counters.candidates.count(record, by: -1)
         return stub
     }
 
@@ -113,6 +114,7 @@ extension RecordStore {
         segments.bases.pointer(to).copyMemory(from: stub.coldRecord.start, byteCount: stub.size)
         segments.didWrite(at: to)
         compactor.copiedBytes += UInt64(stub.size)
+        counters.candidates.count(segments.bases.record(to), by: 1)
         replace(slot, stub, by: to)
         return true
     }

@@ -9,9 +9,11 @@ enum EvictionForecast {
     /// Returns the most bytes that one of the members that answer would evict.
     static func bytes(setting name: String, to value: String, _ client: Client) async throws -> Int
     {
+        // Only this policy deletes spilled values and keys without an expiry.
         if name == "eviction", value.lowercased() == "s3fifo" {
+            guard try await client.topology().settings.values[name] != "s3fifo" else { return 0 }
             let reports = try await ClusterHealth.query(client).nodes.compactMap(\.health)
-            return reports.filter { !$0.evicts }.map(\.evictableBytes).max() ?? 0
+            return reports.map(\.excessBytes).max() ?? 0
         }
         let range = name == "replicas" ? ClusterSetting.replicasRange : ClusterSetting.weightRange
         guard name == "replicas" || name.hasPrefix("weight."), let number = Int(value),
@@ -19,7 +21,7 @@ enum EvictionForecast {
         else { return 0 }
         // Without eviction, the cluster refuses a rebalance for which it has no space.
         let topology = try await client.topology()
-        guard topology.settings.values["eviction"] == "s3fifo" else { return 0 }
+        guard topology.settings.values["eviction"] ?? "noeviction" != "noeviction" else { return 0 }
         var weights: [String: Int] = [:]
         for member in topology.members { weights[weightName(member)] = Int(member.weight) }
         let before = shares(of: weights, replicas: Int(topology.replicas))
@@ -28,14 +30,14 @@ enum EvictionForecast {
             of: weights, replicas: name == "replicas" ? number : Int(topology.replicas))
         var excess = 0.0
         for node in try await ClusterHealth.query(client).nodes {
-            guard let health = node.health, let limit = health.memoryLimit,
+            guard let health = node.health, let start = health.evictionStart,
                 let member = topology.members.first(where: { $0.id == node.member.id }),
                 let old = before[weightName(member)], let new = after[weightName(member)],
                 new > old * 1.001
             else { continue }
-            // Eviction starts a twelfth below the limit for live data.
             let needed: Double = Double(health.memory) * new / old
-            excess = max(excess, needed - Double(limit - limit / 12))
+            let evictable: Double = Double(health.evictableBytes) * new / old
+            excess = max(excess, min(evictable, needed - Double(start)))
         }
         return Int(exactly: excess.rounded()) ?? .max
     }

@@ -46,6 +46,17 @@ struct VolatileEvictionTests {
         return cluster
     }
 
+    @Test("a transaction displaces only keys that have an expiry", arguments: [true, false])
+    func transaction(expires: Bool) {
+        let cluster = makeCluster()
+        let value = String(repeating: "x", count: 20_000)
+        let expiry: [String] = expires ? ["EX", "1000"] : []
+        for key in 0..<200 { _ = cluster.call([["SET", "k\(key)", value] + expiry]) }
+        let pairs = (0..<25).map { "m\($0) \(value)" }.joined(separator: " ")
+        let reply = cluster.complete("MSET " + pairs)
+        #expect(reply.hasPrefix(expires ? "+OK" : "-OOM"))
+    }
+
     /// Fills the memory with keys that have no expiry.
     private func displace(in cluster: ThreeNodeCluster) {
         let value = String(repeating: "x", count: 4000)

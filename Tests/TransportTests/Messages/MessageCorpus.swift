@@ -235,9 +235,9 @@ enum MessageCorpus {
 
     static let health: NodeHealth = {
         var health = NodeHealth()
-        (health.problem, health.evicts) = ("recovering 3 partitions", true)
+        (health.problem, health.evictionStart) = ("recovering 3 partitions", 11)
         (health.keys, health.memory, health.memoryLimit) = (7, 1 << 40, 1 << 41)
-        health.evictableBytes = 9
+        (health.evictableBytes, health.excessBytes) = (9, 10)
         health.evictions = 12
         return health
     }()

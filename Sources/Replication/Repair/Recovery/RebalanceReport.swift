@@ -20,6 +20,8 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         package static let isOutOfSpace = Flags(rawValue: 4)
         /// The node can vote in the topology register.
         package static let isVoter = Flags(rawValue: 8)
+        /// The node evicts to make room for the partitions that it receives.
+        package static let evicts = Flags(rawValue: 16)
     }
 
     package var flags: Flags = []
@@ -32,9 +34,11 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
     /// The partitions in which the node has lost data that it has not recovered yet.
     package var recovering = PartitionSet()
     /// The size in bytes of the node's records and key index, and the most that it can hold. The
-    /// capacity is nil if there is no limit, or if the node may evict any key.
+    /// capacity is nil if there is no limit.
     package var dataBytes = 0
     package var capacityBytes: Int?
+    /// The part of `dataBytes` that the eviction policy may take, here or on a receiver.
+    package var evictableBytes = 0
     /// The bytes that the node has received for the current plan, or for the last one.
     package var receivedBytes = 0
     /// The bytes by which compression has reduced `dataBytes`.
@@ -57,7 +61,9 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         copied.write(to: &body)
         caughtUp.write(to: &body)
         recovering.write(to: &body)
-        for count in [savedBytes, maxUncompressedBytes] { body.write(UInt64(count)) }
+        for count in [savedBytes, maxUncompressedBytes, evictableBytes] {
+            body.write(UInt64(count))
+        }
         return body.bytes
     }
 
@@ -77,8 +83,10 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         (self.dataBytes, self.receivedBytes) = (dataBytes, receivedBytes)
         capacityBytes = capacity == 0 ? nil : capacity
         (self.copied, self.caughtUp, self.recovering) = (copied, caughtUp, recovering)
-        guard let saved = readCount(), let uncompressed = readCount() else { return nil }
+        guard let saved = readCount(), let uncompressed = readCount(), let evictable = readCount()
+        else { return nil }
         (savedBytes, maxUncompressedBytes) = (saved, uncompressed)
+        evictableBytes = min(evictable, dataBytes)
     }
 }
 
@@ -98,20 +106,24 @@ extension RebalanceReport {
         }
         dataBytes = replica.store.dataBytes
         savedBytes = max(0, replica.store.savedBytes)
+        let policy = context.limits.eviction
+        if policy != .noeviction {
+            evictableBytes = replica.store.evictableBytes(onlyExpiring: policy == .volatileS3fifo)
+            // A new node begins to evict once it is a member.
+            if replica.store.isEvicting || known.contains(.wantsToJoin) { flags.insert(.evicts) }
+        }
         // Full memory makes writes compress, but a full disk does not.
-        let spills = replica.isPersistent && context.limits.eviction == .noeviction
+        let spills = replica.isPersistent && !flags.contains(.evicts)
         let onDisk = spills ? replica.store.maxUsedBytes ?? Self.unlimited : 0
         switch context.limits.valueCompression {
         case .off: break
         case .auto: maxUncompressedBytes = onDisk
         case .always: maxUncompressedBytes = min(onDisk, Self.transientBytes)
         }
-        if context.limits.eviction != .s3fifo {
-            capacityBytes =
-                spills
-                ? context.metrics.disk.map { [dataBytes] in dataBytes + $0.free }
-                : replica.store.maxUsedBytes
-        }
+        capacityBytes =
+            spills
+            ? context.metrics.disk.map { [dataBytes] in dataBytes + $0.free }
+            : replica.store.maxUsedBytes
         receivedBytes = Int(
             context.metrics.rebalance.receivedBytes - context.metrics.rebalance.receivedBeforePlan)
     }

@@ -100,6 +100,21 @@ struct TopologyChangeTests {
         #expect(try view.topology(after: .leave(["n4"]))?.remainingMoves == 768)
     }
 
+    @Test("a receiver that evicts needs space only for the data that cannot be evicted")
+    func evictableSpace() throws {
+        var view = ClusterView.healthy(members: 4)
+        for id in view.reachable {
+            view.reports[id]?.dataBytes = 768_000
+            view.reports[id]?.evictableBytes = 192_000
+        }
+        view.reports[ClusterView.id(2)]?.capacityBytes = 767_999
+        expectRefusal(.leave(["n4"]), in: view, .overloaded, "n2 would hold about 1024000 bytes")
+        view.reports[ClusterView.id(2)]?.flags.insert(.evicts)
+        expectRefusal(.leave(["n4"]), in: view, .overloaded, "n2 would hold about 768000 bytes")
+        view.reports[ClusterView.id(2)]?.capacityBytes = 768_000
+        #expect(try view.topology(after: .leave(["n4"]))?.remainingMoves == 768)
+    }
+
     @Test("a receiver needs space for the originals that it does not compress")
     func compressedSpace() throws {
         var view = ClusterView.healthy(members: 4)
