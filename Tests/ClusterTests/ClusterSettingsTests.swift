@@ -57,7 +57,7 @@ extension ClusterTests {
             let arguments = ["--max-memory", "16m", "--value-compression", "off"]
             try await ProcessCluster.run(arguments: arguments) { cluster in
                 let (redis, value) = (try cluster.redis(0), String(repeating: "x", count: 20_000))
-                for index in 0..<700 { _ = try redis.call("SET", "k\(index)", value) }
+                for index in 0..<800 { _ = try redis.call("SET", "k\(index)", value) }
                 let refused = try await Self.tool("config set eviction s3fifo", at: 0, cluster)
                 try #require(refused.code == 2 && refused.output.contains("--yes"))
                 try #require(try Self.policy(at: 0, cluster) == "noeviction")

@@ -58,10 +58,10 @@ struct HealthMetricsTests {
     func fullMemory() {
         let test = TestNode { $0.limits.maxMemory = 16 << 20 }
         let client = TestRedisClient(test)
-        #expect(Self.samples(of: test)["memory_capacity_bytes"] == "\(12 << 20)")
+        #expect(Self.samples(of: test)["memory_capacity_bytes"] == "\(14 << 20)")
         #expect(Self.samples(of: test)["memory_full"] == "0")
         let value = String(repeating: "v", count: 100_000)
-        for number in 0..<140 { _ = client.call("SET", "k\(number)", value) }
+        for number in 0..<160 { _ = client.call("SET", "k\(number)", value) }
         test.advance(.seconds(2))
         #expect(Self.samples(of: test)["memory_full"] == "1")
     }

@@ -27,7 +27,7 @@ struct FullRecoveryScenarioTests {
 
     @Test("a node that is slightly too small recovers all of its records")
     func usesReserve() throws {
-        let scenario = try Self.restart(withMemory: 256 << 10)
+        let scenario = try Self.restart(withMemory: 220 << 10)
         #expect(scenario.simulator.machines[scenario.owners[2]].isRecovered)
         #expect(Self.keys.allSatisfy { scenario.version(scenario.owners[2], $0) != nil })
         #expect(

@@ -3,7 +3,7 @@ import GrepvineReports
 
 extension ClusterHealth {
     private static let limitNote =
-        "\nlimit is the part of --max-memory that is not reserved for compaction\n"
+        "\nlimit is 7/8 of --max-memory; the rest is reserved for compaction\n"
 
     func text(_ layout: TextLayout = .standard) -> String {
         var text = isHealthy ? "healthy\n" : "unhealthy\n"

@@ -181,7 +181,7 @@ struct ChunkLifetimeTests {
         }
         let lengths = (0..<60).map { client.complete(["LRANGE", "k\($0)", "0", "-1"]).prefix(3) }
         #expect(Set(lengths) == ["*20", "*0\r\n"])
-        #expect(client.test.node.replica.store.collectionsWithChunks.count < 16)
+        #expect(client.test.node.replica.store.collectionsWithChunks.count < 19)
     }
 
     @Test("a list that outgrows the memory is evicted and does not block all writes (E1)")

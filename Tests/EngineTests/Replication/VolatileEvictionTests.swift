@@ -26,8 +26,8 @@ struct VolatileEvictionTests {
             #expect(client.call("SET", "c\(key)", value, "EX", "1000").hasPrefix("+OK"))
         }
         #expect(client.call("EXISTS", "c0").hasPrefix(":0"))
-        let stored = (0..<900).filter { client.call("SET", "k\($0)", value).hasPrefix("+OK") }
-        #expect((500..<900).contains(stored.count))
+        let stored = (0..<1050).filter { client.call("SET", "k\($0)", value).hasPrefix("+OK") }
+        #expect((600..<1050).contains(stored.count))
         #expect(stored.allSatisfy { client.call("EXISTS", "k\($0)").hasPrefix(":1") })
         #expect(client.call("SET", "more", value).hasPrefix("-OOM"))
         #expect(client.call("DEL", "kept").hasPrefix(":1"))
@@ -60,7 +60,7 @@ struct VolatileEvictionTests {
     /// Fills the memory with keys that have no expiry.
     private func displace(in cluster: ThreeNodeCluster) {
         let value = String(repeating: "x", count: 4000)
-        for key in 0..<800 { _ = cluster.call([["SET", "k\(key)", value]]) }
+        for key in 0..<930 { _ = cluster.call([["SET", "k\(key)", value]]) }
         let isEvicted = cluster.nodes[0].node.store.find(Key("key"))?.isTombstone
         #expect(isEvicted == true)
     }

@@ -281,10 +281,10 @@ struct HTTPIngestTests {
         func holds(_ size: Int) -> Bool? {
             try? test.node.mustHoldIngest(size: size, count: 1, reserved: 0, isStream: false)
         }
-        #expect(holds(11 << 20) == false)
+        #expect(holds(12 << 20) == false)
         let now = test.node.context.now.instant
         test.node.ingest.lastRefusal = now
-        #expect(holds(11 << 20) == nil)
+        #expect(holds(12 << 20) == nil)
         #expect(holds(6 << 20) == true)
         test.node.context.metrics.http.bufferedBytes = 6 << 20
         #expect(holds(6 << 20) == nil)
@@ -294,12 +294,12 @@ struct HTTPIngestTests {
     func nearlyFullNode() {
         let test = TestNode { $0.limits.maxMemory = 16 << 20 }
         let fixture = IngestFixture(test)
-        #expect(fixture.post("key=id", IngestFixture.lines(0..<160, padding: 50_000)).status == 200)
+        #expect(fixture.post("key=id", IngestFixture.lines(0..<180, padding: 50_000)).status == 200)
         let small = IngestFixture.lines(0..<10, padding: 30_000)
         for _ in 0..<2 { #expect(fixture.post("", small).has(200, #""stored":10,"#)) }
         let response = fixture.post("", IngestFixture.lines(0..<100, padding: 50_000))
         #expect(response.has(503, "overloaded", #""stored":0,"#))
-        #expect(fixture.keyCount() == 180 && test.metrics.http.bufferedBytes == 0)
+        #expect(fixture.keyCount() == 200 && test.metrics.http.bufferedBytes == 0)
         #expect(response.has(503, "and fewer are free"), "the free bytes depend on compression")
     }
 
