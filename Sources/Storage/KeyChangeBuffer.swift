@@ -113,6 +113,8 @@ package struct KeyChangeBuffer {
     mutating func record(
         _ source: RecordWriter.Source, _ hash: KeyHash, replacing stored: RecordView?, isCopy: Bool
     ) {
+        // Several owners can evict the same value, and the later tombstone changes nothing.
+        guard stored?.version != source.version else { return }
         if let journal, !journal.isPaused, journal.records(source.key, source.contentType) {
             // Any other tombstone with an expiry is a copy of a value that has expired.
             let isEviction = stored?.version.afterEviction == source.version

@@ -68,6 +68,12 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         return segments.bases.record(RecordAddress(slot: slot.pointee))
     }
 
+    /// Returns a record for a request, which counts as a `read` unless the store evicts. Eviction
+    /// counts only clients' reads, once on each owner (rule E2).
+    package func access(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
+        configuration.evicts ? find(key, hash) : read(key, hash)
+    }
+
     package func digest(of partition: Partition) -> PartitionDigest {
         counters[partition].digest
     }

@@ -63,7 +63,7 @@ final class NodeLink {
     @safe @exclusivity(unchecked) var batchEpoch: UInt64 = 0
     /// True if the node's batched replies fit `maxFrame`.
     @safe @exclusivity(unchecked) var supportsBatches = false
-    /// True if the node's handshake said that it neither evicts values nor spills them to disk.
+    /// True if the node's handshake said that it spills no values to disk.
     @safe @exclusivity(unchecked) var keepsAllInMemory = false
     /// Client-coordinated requests with this ID or higher have sent no bytes to this node yet.
     var firstUnsentFanOutID: UInt64 = 0

@@ -563,10 +563,6 @@ extension ClientEventLoop {
         )
         instruments?.adopted(fetched)
         sharedTopology.withLock { $0 = fetched }
-        // Eviction may have been enabled since the handshakes.
-        if fetched.settings.values["eviction", default: "noeviction"] != "noeviction" {
-            for link in links.values { link.keepsAllInMemory = false }
-        }
         updateMemberLinks()
         for link in Array(links.values) { removeIfUnused(link) }
         // A client whose only node has left needs another one to tell it of later changes.

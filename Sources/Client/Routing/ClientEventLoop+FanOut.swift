@@ -91,8 +91,8 @@ extension ClientEventLoop {
             return canAccept(size, $0) && !$0.health.isAvoided
         }
         if isHealthy {
-            // A node that evicts values or spills them to disk must see reads to know which keys
-            // are in use, so reads then go to the key's first owner, in any zone (rule E1).
+            // A node that spills values to disk must see reads to know which keys are in use, so
+            // reads then go to the key's first owner, in any zone.
             guard keepsAllInMemory else { return group.preferred }
             return level == .one ? group.nearest : group.order(rotatedBy: readRotation)
         }

@@ -1,5 +1,5 @@
 /// Chooses the preferred owner of each partition (the first in its preference list), in proportion
-/// to the replicas that each node holds. The preferred owner serves reads and decides evictions.
+/// to the replicas that each node holds. The preferred owner serves reads.
 struct PreferredOwnerSelector {
     private let assignment: ReplicaAssignment
     private var first: [UInt16]

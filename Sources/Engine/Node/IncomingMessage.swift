@@ -156,6 +156,9 @@ struct IncomingMessage {
             node.replica.completePurgeRound(
                 message.round.partition, upTo: message.round.limit, &node.context)
         case .evict: try require(node.replica.handleEvict(body, from: sender, &node.context))
+        case .readReport: try require(node.peerBatches.handleReadReport(body, node.replica))
+        case .roomRequest:
+            node.replica.makeRoom(try decode(RoomRequestMessage.self), for: sender, node.context)
         case .behind:
             node.antiEntropy.handleBehind(
                 try decode(ReplicaBehindMessage.self), &node.context, &node.replica)

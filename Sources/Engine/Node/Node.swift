@@ -350,11 +350,14 @@ extension Node {
             atomicCommands.proposer.handleChunkRead(
                 name, of: collection, outcome, &context, &replica)
         case .transaction(let id, _, _):
+            replica.countRead(of: key, outcome, &context)
             transactions.run(id, reading: key, outcome, &context, &replica)
         case .commitPart(let id):
             promiseResolver.handleCommitPart(outcome, of: id, &context, &replica)
         case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, &context, &replica)
-        case .trackedGet(let id): tracker.finishTrackedRead(key, id, outcome, &context, &replica)
+        case .trackedGet(let id):
+            replica.countRead(of: key, outcome, &context)
+            tracker.finishTrackedRead(key, id, outcome, &context, &replica)
         case .feed(let id): feeds.finishRead(id, outcome, &context)
         case .get, .watch, .delete: break
         }
@@ -446,6 +449,8 @@ extension Node {
     private mutating func tick() {
         nextMaintenance = context.now.instant + .milliseconds(100)
         replica.beginMaintenance(context)
+        context.reportReads()
+        replica.requestRoom(&context)
         replica.compress(after: nil, &context)
         replica.persistProgress(&context)
         reporter.tick(&context, replica)

@@ -65,6 +65,7 @@ package struct Proposer {
             return sendReply(queued.requester, .failure(failure), &context)
         }
         count += 1
+        replica.countRead(of: key, by: queued, &context)
         queues.append(queued, on: key, replica.store)
         guard let span = context.currentSpan, let queue = queues[key] else { return }
         if queue.span?.isOpen != true { queue.span = span.successor }

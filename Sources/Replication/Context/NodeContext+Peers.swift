@@ -117,11 +117,10 @@ extension NodeContext {
     }
 
     /// The sort key of a reachable peer for reads, lowest first. A peer in another zone ranks like
-    /// one that is 16 times slower. Zones are ignored with eviction, because the first owner has to
-    /// see which keys are read (rule E1). A suspected peer ranks after all others.
+    /// one that is 16 times slower. A suspected peer ranks after all others.
     @inline(__always)
     func readRank(ofPeer peer: Int) -> Int {
-        let isRemote = peers.all[peer].isInOtherZone && limits.eviction == .noeviction
+        let isRemote = peers.all[peer].isInOtherZone
         return peers.all[peer].health.rank(at: now.instant) + (isRemote ? 4 : 0)
             + (peers.all[peer].liveness == .suspect ? 128 : 0)
     }

@@ -66,6 +66,7 @@ package struct NodeContext: ~Copyable {
     package var events: [ComponentEvent] = []
     package var metrics = NodeMetrics()
     package var hotKeys: HotKeySketch
+    var readReports = ReadReportBuffer()
     /// Rate limits for warnings that clients or peers can cause repeatedly.
     var warnings = LogLimiter<String>()
     private var peerWarnings = LogLimiter<PeerWarningKey>(interval: .seconds(60))

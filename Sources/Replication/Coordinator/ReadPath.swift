@@ -329,6 +329,7 @@ package struct ReadPath: ~Copyable {
             return context.events.append(.readFinished(read.key, read.purpose, outcome))
         case .get(let request, let others):
             let isStale = read.coordinator.mayBeStale
+            if request.origin == .client { replica.countRead(of: read.key, outcome, &context) }
             for request in [request] + others {
                 context.reply(
                     failure
@@ -531,7 +532,7 @@ extension LocalReplica {
     ) -> ReadCoordinator.Outcome? {
         guard context.isOwner(of: hash.partition) else { return nil }
         return key.bytes.withUnsafeBytes { bytes -> ReadCoordinator.Outcome? in
-            let record = withValue ? load(bytes, hash, &context) : store.read(bytes, hash)
+            let record = withValue ? load(bytes, hash, &context) : store.access(bytes, hash)
             let reply = readReply(bytes, record, hash.partition, context)
             guard !reply.isRecovering else { return nil }
             switch reply.state {
@@ -817,21 +818,19 @@ extension ReadPath {
     ///
     /// If this node owns the key, then among equally fast replicas it prefers the next one by node
     /// ID, whatever the key. The reads of one event loop iteration then share a frame and complete
-    /// in order, and the load stays even. With eviction enabled, the owner that decides evictions
-    /// is queried instead, because it has to see which keys are read (rule E1).
+    /// in order, and the load stays even.
     private func nextOwner(
         for read: PendingFastRead, _ context: borrowing NodeContext
     ) -> (ownerIndex: Int, peer: Int)? {
         var best: (ownerIndex: Int, peer: Int)?
         var lowest = (rank: Int.max, order: Int.max)
-        let prefersSuccessor = read.isLocalOwner && context.limits.eviction == .noeviction
         for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
             let owner = context.routes.owner(rotation, of: read.hash.partition)
             let (ownerIndex, peer) = (owner.preference, owner.peer)
             guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
             else { continue }
             let rank = context.readRank(ofPeer: peer)
-            let order = prefersSuccessor ? rotation : ownerIndex
+            let order = read.isLocalOwner ? rotation : ownerIndex
             if (rank, order) < lowest { (best, lowest) = ((ownerIndex, peer), (rank, order)) }
         }
         return best
@@ -977,6 +976,9 @@ extension ReadPath {
                 return fallBack(index, &context, &replica)
             }
             found = reply.state == .value ? record : nil
+        }
+        if context.evicts, found != nil || buffered != nil, read.request.origin == .client {
+            replica.countRead(of: key(of: index), read.hash, &context)
         }
         fastPath.finish(at: index)
         if found == nil, buffered == nil {

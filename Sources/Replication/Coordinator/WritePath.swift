@@ -105,6 +105,7 @@ package struct WritePath: ~Copyable {
         {
             return finish(write, with: .failed(quorumFailure), &context)
         }
+        context.reportReads(beforeWriting: write.record.count)
         guard generalPath.hasCapacity(for: write.record.count, context.limits) else {
             context.metrics.overloaded += 1
             return finish(write, with: .failed(context.tooManyPending(owners, level)), &context)
@@ -769,6 +770,7 @@ extension WritePath {
                 expiry: expiry(ttl, of: source.version, context),
                 contentType: source.contentType, partition: source.partition, value: source.value)
         }
+        context.reportReads(beforeWriting: source.size)
         let id = fastPath.nextID
         var write = PendingFastWrite(
             request, source.version, hash, startedAt: context.now.instant, deadline: end,

@@ -203,7 +203,7 @@ extension NodeContext {
             clusterID: topology?.clusterID, node: id, name: configuration.name,
             epoch: topology?.epoch ?? 0)
         welcome.keepsAllInMemory =
-            limits.maxMemory == nil || limits.eviction == .noeviction && !isPersistent
+            limits.maxMemory == nil || evicts || !isPersistent
         return .success(welcome)
     }
 

@@ -48,6 +48,10 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case horizonStable = 64
     /// Reports the versions that an owner has evicted, as a sequence of `PeerEvictionNotice`s.
     case evict = 65
+    /// Lists keys that clients have read, in the format of `versionBatch`.
+    case readReport = 126
+    /// Asks an owner to evict for the sender.
+    case roomRequest = 127
     /// Notifies an owner that it may have missed writes.
     case behind = 66
     /// Requests a member's wall-clock time.

@@ -194,6 +194,7 @@ package struct DirectClientHandler {
         context.countRequest(for: key)
         guard state == .value else { return replica.countMiss(hash, &context) }
         context.metrics.reads.hits += 1
+        replica.countRead(of: key, hash, &context)
     }
 }
 

@@ -54,7 +54,7 @@ extension LocalReplica {
         let partition = Slot(of: key.bytes).partition
         guard context.isOwner(of: partition) else { return (ReadReplyMessage(nil).encoded(), nil) }
         let hash = store.hash(of: key, partition: partition)
-        let record = wantsValue ? load(key, hash, &context) : store.read(key, hash)
+        let record = wantsValue ? load(key, hash, &context) : store.access(key, hash)
         var reply = readReply(key, record, partition, context)
         if !isPrepare, promises.isLocked(hash) { reply.markProvisional() }
         guard wantsValue, let record, reply.isStoredRecord else {
@@ -67,7 +67,7 @@ extension LocalReplica {
     package func readReply(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ context: borrowing NodeContext
     ) -> ReplicaReadReply {
-        let record = store.read(key, store.hash(of: key, partition: partition))
+        let record = store.access(key, store.hash(of: key, partition: partition))
         return readReply(key, record, partition, context)
     }
 
@@ -174,7 +174,7 @@ extension LocalReplica {
         {
             return nil
         }
-        let record = wantsValue ? load(key, hash, &context) : store.read(key, hash)
+        let record = wantsValue ? load(key, hash, &context) : store.access(key, hash)
         guard let reply = fastReadReply(key, record, hash.partition, context) else { return nil }
         if wantsValue, reply.state == .value, let record {
             guard record.valueLength <= ReadPath.maxFastPathValueSize else { return nil }
@@ -231,6 +231,7 @@ extension LocalReplica {
         }
         context.countRequest(for: key)
         context.metrics.reads.hits += 1
+        countRead(of: key, hash, &context)
         return .value(record)
     }
 

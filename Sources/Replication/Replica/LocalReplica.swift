@@ -16,6 +16,7 @@ package struct LocalReplica: ~Copyable {
     package private(set) var promises = PaxosPromises()
     private(set) var persistence = PersistenceState()
     package private(set) var maintenance = StoreMaintenance()
+    private(set) var evictionRole = EvictionRole()
 
     // The following properties may be changed from other files: they do not depend on the records,
     // and keep their own invariants in private fields.
@@ -72,6 +73,11 @@ extension LocalReplica {
             if ballot == record.version { promises.endRetry(on: hash) }
         }
         if withheld.isActive, withhold(record, hash, context) { return .acceptedWhileRecovering }
+        context.reportReads(beforeWriting: record.size)
+        var admission = admission
+        if evictionRole.isCatchingUp, admission == .ordinary {
+            admission = evictionRole.admit(record, &store, context)
+        }
         switch store.merge(record, hash: hash, ifNotAbove: expected, admission: admission) {
         case .accepted, .identical:
             if !blockedKeys.isEmpty, !record.isTombstone, blockedKeys.contains(hash) {
@@ -128,7 +134,11 @@ extension LocalReplica {
         case .accepted:
             merged.accepted += 1
             if !promises.isEmpty { endPromises(by: record, hash) }
-        case .overloaded: (merged.isComplete, merged.isFull) = (false, true)
+        case .overloaded:
+            (merged.isComplete, merged.isFull) = (false, true)
+            if !context.isOwner(of: hash.partition) {
+                evictionRole.recordOverflow(of: hash.partition)
+            }
         case .conflictingValue: reportVersionReuse(record, &context)
         case .evicted:
             context.metrics.evictedCopies += 1
@@ -348,6 +358,7 @@ extension LocalReplica {
 // Eviction, expiry, compaction and indexes.
 extension LocalReplica {
     package mutating func beginMaintenance(_ context: borrowing NodeContext) {
+        evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
         maintenance.beginCycle(&store, context)
     }
 
@@ -371,6 +382,22 @@ extension LocalReplica {
     }
 
     private mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
+
+    /// Leaves evictions to the other owners until this replica has caught up (rule E2).
+    mutating func recordAbsence(_ context: borrowing NodeContext) {
+        evictionRole.recordAbsence(&store, context)
+    }
+
+    /// Evicts for another owner, which may not decide evictions itself.
+    package mutating func makeRoom(
+        _ request: RoomRequestMessage, for peer: NodeID, _ context: borrowing NodeContext
+    ) {
+        guard let topology = context.topology, !evictionRole.isDeferring,
+            !topology.partitions(sharedBy: context.id, and: peer).isEmpty
+        else { return }
+        let count = topology.partitions(ownedBy: context.id).count
+        store.makeRoom(request.bytesToEvict(usedBytes: store.usedBytes, partitions: count))
+    }
 
     /// Evicts a key that another owner has evicted.
     mutating func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version) {
@@ -772,7 +799,7 @@ extension LocalReplica {
     ) -> Bool {
         guard context.isOwner(of: partition) else { return true }
         let hash = store.hash(of: key, partition: partition)
-        let stored = readReply(key, store.read(key, hash), partition, context).version
+        let stored = readReply(key, store.access(key, hash), partition, context).version
         return handlePrepare(promise, on: Key(Array(key)), hash, holding: stored, &context)
     }
 
@@ -854,7 +881,7 @@ extension LocalReplica {
         sharing keyStorage: Key? = nil, _ context: inout NodeContext
     ) -> Version? {
         guard context.isOwner(of: hash.partition), !mustWait(prepare, hash) else { return nil }
-        let reply = readReply(key, store.read(key, hash), hash.partition, context)
+        let reply = readReply(key, store.access(key, hash), hash.partition, context)
         guard !reply.isRecovering,
             handlePrepare(
                 prepare, on: keyStorage ?? Key(Array(key)), hash, holding: reply.version, &context)
@@ -923,9 +950,8 @@ extension Version {
     fileprivate var nonZero: Version? { self == .zero ? nil : self }
 }
 
-/// Replication of evictions. The first reachable owner of a partition decides what to evict and
-/// notifies the others (rule E1). Following a notice is always safe, because a replica remembers
-/// the versions that it has evicted.
+/// Replication of evictions. An owner that evicts notifies the others (rule E1). Following a notice
+/// is always safe, because a replica remembers the versions that it has evicted.
 extension LocalReplica {
     /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
     /// owner.
@@ -962,10 +988,15 @@ extension LocalReplica {
                 context.topology?.isOwner(peer, of: partition) == true,
                 context.clock.observe(version.clock, at: context.now.wall)
             {
+                let hash = store.hash(of: key, partition: partition)
                 if let expiry {
-                    merge(evictionOf: key, version, at: expiry, &context)
+                    // Owners often evict the same value at once, and keep the latest tombstone.
+                    let stored = store.find(key, hash)
+                    if stored?.version != version || stored?.expiry.map({ $0 < expiry }) != false {
+                        merge(evictionOf: key, version, at: expiry, &context)
+                    }
                 } else {
-                    evict(key, store.hash(of: key, partition: partition), upTo: version)
+                    evict(key, hash, upTo: version)
                 }
             }
             remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
@@ -1034,10 +1065,12 @@ extension LocalReplica {
     package mutating func advance(to next: MonotonicAndWallTime, _ context: inout NodeContext) {
         guard next != context.now else { return }
         let threshold = max(.milliseconds(150), min(Self.maxSilence, context.timeouts.retry))
-        let wasPaused = next.instant - context.now.instant >= threshold
+        let pause = next.instant - context.now.instant
         context.now = next
         store.keyChanges.journal?.now = next.wall
-        if wasPaused { markAllBehind(context) }
+        guard pause >= threshold else { return }
+        markAllBehind(context)
+        if pause >= Self.maxSilence { recordAbsence(context) }
     }
 
     /// Records that every owned partition may lack writes acknowledged before now.
@@ -1057,6 +1090,7 @@ extension LocalReplica {
         guard partitions.continueIsolation(now: context.now.instant) >= Self.maxSilence else {
             return
         }
+        if unreachable.count * 2 > topology.members.count { recordAbsence(context) }
         for partition in topology.partitions(ownedBy: context.id) {
             let count = topology.owners(of: partition).count(where: unreachable.contains)
             guard count >= topology.repliesNeeded(at: .quorum, for: partition) else { continue }

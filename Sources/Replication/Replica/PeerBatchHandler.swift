@@ -37,6 +37,22 @@ package struct PeerBatchHandler {
         return true
     }
 
+    /// Counts the reads that a peer reports (rule E2). Returns false if the frame is malformed.
+    package mutating func handleReadReport(
+        _ body: UnsafeRawBufferPointer, _ replica: borrowing LocalReplica
+    ) -> Bool {
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
+        guard batch.append(keys: body, wantingValues: false, for: replica.store) else {
+            return false
+        }
+        for index in batch.indices {
+            let (_, hash, key) = batch.item(index, in: replica.store)
+            _ = replica.store.read(key, hash)
+        }
+        return true
+    }
+
     /// Serves a peer's batch of version or value reads. Fast-path replies are batched, and the
     /// others are sent individually. Returns false if the frame is malformed.
     package mutating func handleReadBatch(

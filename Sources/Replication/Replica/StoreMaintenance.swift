@@ -24,7 +24,7 @@ package struct StoreMaintenance {
         store.tickCompression()
         store.evictionTime = max(context.now.wall, context.clock.latest.wall)
         store.use(hugePages: !context.isRebalancingUnderLoad)
-        updateEvictionPartitions(&store, context)
+        updateEvictionMode(&store, context)
         compactionBudget = 1 << 20
         expiryBudget = store.expiryBudget()
         expirySlice = expiryBudget / 40
@@ -63,24 +63,15 @@ package struct StoreMaintenance {
         if let job { context.effects.append(.compress(job)) }
     }
 
-    /// Updates whether this node may evict, and the partitions for which it decides evictions:
-    /// those where it is the first reachable owner. Runs every cycle, because both change.
-    private func updateEvictionPartitions(
+    /// Updates whether this node may evict, which depends on the other members' settings.
+    private func updateEvictionMode(
         _ store: inout RecordStore, _ context: borrowing NodeContext
     ) {
         let policy = context.limits.eviction
         store.setEvictionPolicy(
             evicts: policy != .noeviction, onlyExpiring: policy == .volatileS3fifo)
         // Only eviction needs coordination. Spilling values to disk is local to each node.
-        guard policy != .noeviction, let topology = context.topology else { return }
-        let owned = topology.partitions(ownedBy: context.id)
-        let reachable = topology.members.map { context.isReachable($0.id) }
-        let deciding = owned.filter { partition in
-            let first = topology.ownerIndexes(of: partition).first { reachable[Int($0)] }
-            return first.map { topology.members[Int($0)].id } == context.id
-        }
-        store.configureEviction(
-            owned: owned, deciding: deciding, notifiesOwners: topology.maxOwnersPerPartition > 1)
+        guard policy != .noeviction, context.topology != nil else { return }
         switch SettingsComparison(context)?.allowsEviction {
         case true?: store.setEvictionMode(.evicting)
         case false? where store.segmentLog != nil: store.setEvictionMode(.spilling)

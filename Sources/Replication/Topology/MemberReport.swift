@@ -16,6 +16,8 @@ package struct MemberReport: Equatable {
     var isDiskFull = false
     /// Whether the node has values on disk only, which `s3fifo` would delete.
     var hasSpilledValues = false
+    /// Whether the node was absent, and does not know yet which keys are in use (rule E2).
+    var lacksReads = false
 }
 
 /// Carries the sender's report, and the progress markers that it remembers of the receiver and of
@@ -29,7 +31,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
     private static let validReplicas: ClosedRange<UInt8> = 1...7
 
     private struct Flags: OptionSet {
-        let rawValue: UInt8
+        let rawValue: UInt16
 
         static let evicts = Flags(rawValue: 1)
         static let isInSync = Flags(rawValue: 2)
@@ -39,6 +41,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         static let evictsExpiring = Flags(rawValue: 32)
         static let isDiskFull = Flags(rawValue: 64)
         static let hasSpilledValues = Flags(rawValue: 128)
+        static let lacksReads = Flags(rawValue: 256)
     }
 
     init(_ report: MemberReport, markers: [NodeID: ProgressMarker] = [:]) {
@@ -52,6 +55,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         if settings.eviction == .volatileS3fifo { flags.insert(.evictsExpiring) }
         if report.isInSync { flags.insert(.isInSync) }
         if report.knowsNonEvictingMember { flags.insert(.knowsNonEvictingMember) }
+        if report.lacksReads { flags.insert(.lacksReads) }
         if report.startedFrom != nil { flags.insert(.trustsLog) }
         if report.flagValues != nil { flags.insert(.hasFlagValues) }
         if report.isDiskFull { flags.insert(.isDiskFull) }
@@ -80,7 +84,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
 
     package init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        guard let flags = reader.readUInt8().map(Flags.init), let replicas = reader.readUInt8(),
+        guard let flags = reader.readUInt16().map(Flags.init), let replicas = reader.readUInt8(),
             let maxValueSize = reader.readUInt32(), let maxMemory = reader.readUInt64(),
             let marker = reader.readMarker(), let startedFrom = reader.readMarker(),
             Self.validReplicas.contains(replicas)
@@ -96,6 +100,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
             startedFrom: flags.contains(.trustsLog) ? startedFrom : nil)
         report.isDiskFull = flags.contains(.isDiskFull)
         report.hasSpilledValues = flags.contains(.hasSpilledValues)
+        report.lacksReads = flags.contains(.lacksReads)
         if flags.contains(.hasFlagValues) {
             guard let count = reader.readUInt8() else { return nil }
             var values: [String: String] = [:]

@@ -19,7 +19,8 @@ package struct MemberReporter {
             marker: context.progress.own, startedFrom: context.progress.startedFrom,
             flagValues: context.topology?.settings.version ?? 0 == 0 ? context.flags.values : nil,
             isDiskFull: context.metrics.disk?.fullReason != nil,
-            hasSpilledValues: replica.store.hasColdValues)
+            hasSpilledValues: replica.store.hasColdValues,
+            lacksReads: replica.evictionRole.lacksReads(at: context.now.instant))
     }
 
     package func linkUp(

@@ -174,7 +174,7 @@ extension RecordStore {
     package mutating func load(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash
     ) -> RecordView? {
-        guard let record = read(key, hash) else { return nil }
+        guard let record = access(key, hash) else { return nil }
         if let original = original(of: record) { return original }
         if let slot = index.slot(of: key, hash, segments.bases) {
             dropCorrupt(RecordAddress(slot: slot.pointee), hash)

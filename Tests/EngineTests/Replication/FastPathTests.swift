@@ -195,17 +195,15 @@ struct FastPathTests {
         for index in 0..<3 { #expect(cluster.value(of: "k", at: index) == "present") }
     }
 
-    @Test(
-        "version reads go to the next owner, or with eviction to the preferred one (R1, E1)",
-        arguments: [(false, [2, 3, 1]), (true, [2, 3, 2])] as [(Bool, [UInt64])])
-    func versionReadTarget(evicts: Bool, expected: [UInt64]) {
+    @Test("version reads go to the next owner, also with eviction (R1)", arguments: [false, true])
+    func versionReadTarget(evicts: Bool) {
         let cluster = ThreeNodeCluster { if evicts { $0.limits.eviction = .s3fifo } }
         let targets = cluster.nodes.flatMap { test in
             _ = TestRedisClient(test).send(
                 Self.keys.flatMap { TestRedisClient.command(["GET", $0]) })
             return test.node.peers.all.filter { !$0.outbox.isEmpty }.map(\.id.high)
         }
-        #expect(targets == expected)
+        #expect(targets == [2, 3, 1])
     }
 
     @Test(

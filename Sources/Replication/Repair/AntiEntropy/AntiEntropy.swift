@@ -1046,8 +1046,11 @@ extension AntiEntropy {
         context.metrics.antiEntropy.applied += UInt64(merged.accepted)
         context.sendEvictionNotices(merged.evictionNotices, to: id.peer)
         fetches[id]?.result.combine(merged.result)
-        // The store is full, so the remaining records would be rejected too.
-        if merged.result == .storeFull { return endFetch(id, &context, replica) }
+        // The store is full, so the remaining records would be rejected too. After an absence,
+        // however, they include the tombstones of evictions, which make room.
+        if merged.result == .storeFull, !replica.evictionRole.isDeferring {
+            return endFetch(id, &context, replica)
+        }
         switch message.status {
         case .page: fetchMore(isFirst: false, id, &context, replica)
         case .last where !fetch.entryIDs.isEmpty: fetchMore(isFirst: true, id, &context, replica)
@@ -1150,6 +1153,8 @@ extension AntiEntropy {
             for partition in message.partitions.elements where context.isOwner(of: partition) {
                 replica.markBehind(partition, context)
             }
+            // The writes that a full node rejects must not prolong its catch-up.
+            if !replica.evictionRole.isCatchingUp { replica.recordAbsence(context) }
             return replica.partitions.compareSoon()
         }
         for partition in message.partitions.elements

@@ -147,6 +147,7 @@ extension ReplicaRecovery {
     /// recovered.
     package mutating func start(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard let topology = context.topology else { return }
+        replica.recordAbsence(context)
         replica.partitions.beginRecovery(ofAllIn: topology, as: context.id)
         for partition in Partition.all { replica.moves.restart(partition) }
         clearPeerStates()
@@ -195,6 +196,7 @@ extension ReplicaRecovery {
             if new.member(context.id)?.bootEpoch != context.bootEpoch {
                 if replica.persistence.isIntact {
                     replica.markAllBehind(context)
+                    replica.recordAbsence(context)
                 } else {
                     start(&context, &replica)
                 }

@@ -77,8 +77,8 @@ package struct HandshakeWelcome: Hashable, Sendable {
     package var name: String
     /// The node's topology epoch, or 0 if it has no topology.
     package var epoch: UInt64
-    /// Whether the node neither evicts values nor spills them to disk. If so, it does not need to
-    /// see reads to track which keys are in use, and a client may read from any replica.
+    /// Whether the node spills no values to disk. If so, it need not serve reads to know which keys
+    /// are in use, and a client may read from any replica.
     package var keepsAllInMemory = false
 
     package init(

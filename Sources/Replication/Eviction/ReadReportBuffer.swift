@@ -1,0 +1,129 @@
+import GrepvineDataTypes
+package import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// The keys that clients have read through this node, until their owners are told (rule E2).
+///
+/// Only writes make an owner evict, so a report is due after a number of written bytes, and needs
+/// no timer besides the node's tick.
+struct ReadReportBuffer {
+    /// Items in the format of a `versionBatch` frame, with the partition in place of a request ID.
+    private var items: [UInt8] = []
+    /// A direct-mapped table of the keys in `items`: a hash, with a count in its lowest two bits.
+    private var filter: [UInt32] = []
+    /// The bytes that were written since the oldest item.
+    private var writtenBytes = 0
+
+    private static let maxBytes = 32 << 10
+    private static let filterSize = 1024
+    /// The highest count of reads that S3-FIFO distinguishes.
+    private static let maxCount: UInt32 = 3
+
+    var isEmpty: Bool { items.isEmpty }
+
+    /// Adds a read, and returns whether the report is due.
+    mutating func recordRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Bool {
+        if filter.isEmpty { filter.append(contentsOf: repeatElement(0, count: Self.filterSize)) }
+        let index = Int(hash.bits >> 32) % Self.filterSize
+        let tag = UInt32(truncatingIfNeeded: hash.bits) & ~Self.maxCount
+        let count = filter[index] & ~Self.maxCount == tag ? filter[index] & Self.maxCount : 0
+        guard count < Self.maxCount else { return false }
+        filter[index] = tag | (count + 1)
+        let header = (UInt64(hash.partition.number).littleEndian, UInt16(key.count).littleEndian)
+        withUnsafeBytes(of: header) { items.append(contentsOf: $0) }
+        items.append(contentsOf: key)
+        return items.count >= Self.maxBytes
+    }
+
+    /// Counts a write, and returns whether the report is due.
+    mutating func recordWrite(of bytes: Int, memoryLimit: Int?) -> Bool {
+        writtenBytes += bytes
+        return writtenBytes >= min((memoryLimit ?? .max) / 256, 256 << 10)
+    }
+
+    /// Empties the buffer, and returns the report for each member, in the topology's order.
+    mutating func takeReports(from sender: NodeID, in topology: Topology) -> [[UInt8]] {
+        var reports = [[UInt8]](repeating: [], count: topology.members.count)
+        let own = topology.members.firstIndex { $0.id == sender }
+        items.withUnsafeBytes { bytes in
+            var (reader, start) = (BatchFrameReader(bytes), 0)
+            while let (number, key) = reader.nextKey() {
+                let item = UnsafeRawBufferPointer(rebasing: bytes[start..<start + 10 + key.count])
+                start += item.count
+                for owner in topology.ownerIndexes(of: Partition(number: UInt16(number)))
+                where Int(owner) != own {
+                    reports[Int(owner)].append(contentsOf: item)
+                }
+            }
+        }
+        items.removeAll(keepingCapacity: true)
+        filter.removeAll(keepingCapacity: true)
+        writtenBytes = 0
+        return reports
+    }
+}
+
+extension NodeContext {
+    /// Sends the read reports if they are due before a write that this node coordinates or stores.
+    @inline(__always)
+    mutating func reportReads(beforeWriting bytes: Int) {
+        guard !readReports.isEmpty,
+            readReports.recordWrite(of: bytes, memoryLimit: configuration.limits.maxMemory)
+        else { return }
+        reportReads()
+    }
+
+    /// Sends the read reports, best effort.
+    @inline(never)
+    package mutating func reportReads() {
+        guard !readReports.isEmpty, let topology else { return }
+        let reports = readReports.takeReports(from: id, in: topology)
+        guard !configuration.plantedBugs.contains(.unreportedReads) else { return }
+        for (member, report) in zip(topology.members, reports)
+        where !report.isEmpty && isReachable(member.id) {
+            _ = send(.readReport, 0, report, to: member.id)
+        }
+    }
+}
+
+extension LocalReplica {
+    /// Counts a client's read of a value on all owners, if the cluster evicts. Only one of the
+    /// nodes that take part in the read calls this, and that node need not be an owner.
+    @inline(__always)
+    func countRead(of key: UnsafeRawBufferPointer, _ context: inout NodeContext) {
+        guard context.evicts else { return }
+        countRead(of: key, store.hash(of: key, partition: Slot(of: key.bytes).partition), &context)
+    }
+
+    @inline(__always)
+    func countRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: inout NodeContext) {
+        guard context.evicts else { return }
+        _ = store.read(key, hash)
+        guard !context.isSoleOwner, context.readReports.recordRead(of: key, hash) else { return }
+        context.reportReads()
+    }
+
+    /// Counts a client's read if it has found a value. A collection's root stands for its chunks.
+    package func countRead(
+        of key: Key, _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext
+    ) {
+        guard context.evicts, case .value = outcome, !InternalKey.contains(key.bytes) else {
+            return
+        }
+        key.bytes.withUnsafeBytes { countRead(of: $0, &context) }
+    }
+
+    /// Counts a client's atomic command on an existing value, unless it is a plain write or delete.
+    func countRead(of key: Key, by queued: QueuedCommand, _ context: inout NodeContext) {
+        guard context.evicts, queued.command.mutation == nil, !queued.command.isNoOp else { return }
+        switch queued.requester {
+        case .client, .clients, .peer: break
+        default: return
+        }
+        let hash = store.hash(of: key)
+        key.bytes.withUnsafeBytes {
+            if store.find($0, hash)?.isTombstone == false { countRead(of: $0, hash, &context) }
+        }
+    }
+}

@@ -1,0 +1,104 @@
+import GrepvineDistCore
+import GrepvineStorage
+import TestSupport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Who decides an eviction")
+struct EvictionRoleTests {
+    private static let value = String(repeating: "x", count: 4000)
+
+    private func makeCluster(_ policy: Eviction = .s3fifo, owners: Int = 3) -> ThreeNodeCluster {
+        let cluster = ThreeNodeCluster(owners: owners) {
+            $0.limits.maxMemory = 2 << 20
+            $0.limits.eviction = policy
+        }
+        cluster.run(for: .seconds(2))
+        return cluster
+    }
+
+    private func deferring(in cluster: ThreeNodeCluster) -> [Bool] {
+        cluster.nodes.map { $0.node.replica.evictionRole.isDeferring }
+    }
+
+    private func recordAbsence(of test: TestNode) {
+        test.node.withReplica { $0.recordAbsence($1) }
+    }
+
+    @Test(
+        "a hit is reported to the other owners, and a miss or a write is not (E2)",
+        arguments: [
+            ("GET k", true), ("STRLEN k", true), ("MGET k absent", true), ("GET absent", false),
+            ("HSET absent f v", false), ("SET k w", false),
+        ], [2, 3])
+    func reports(command: (line: String, isHit: Bool), owners: Int) {
+        let cluster = makeCluster(owners: owners)
+        _ = cluster.call([["SET", "k", "v"]])
+        let frames = cluster.call([command.line.split(separator: " ").map(String.init)]).frames
+        #expect(frames[.readReport] == nil)
+        for test in cluster.nodes { test.node.context.reportReads() }
+        let count = cluster.exchange()[.readReport] ?? 0
+        #expect(command.isHit ? (owners - 1...2).contains(count) : count == 0)
+    }
+
+    @Test("a report has a key at most three times, and the next report has it again")
+    func repeats() throws {
+        let (test, key) = (makeCluster().nodes[0], Key("k"))
+        let (known, hash) = (test.node.topology, test.node.store.hash(of: key))
+        let topology = try #require(known)
+        var buffer = ReadReportBuffer()
+        for (reads, size) in [(100, 33), (1, 11)] {
+            for _ in 0..<reads { _ = key.bytes.withUnsafeBytes { buffer.recordRead(of: $0, hash) } }
+            let sizes = buffer.takeReports(from: test.node.id, in: topology).map(\.count)
+            #expect(sizes == [0, size, size])
+        }
+    }
+
+    @Test(
+        "a key that is read at ONE stays, although no time passes (E2)", .long,
+        arguments: [Eviction.s3fifo, .volatileS3fifo])
+    func readAtOne(policy: Eviction) {
+        let cluster = makeCluster(policy)
+        _ = cluster.call([["SET", "popular", "v", "EX", "1000"]])
+        let reader = TestRedisClient(cluster.nodes[1])
+        _ = reader.call("CONSISTENCY", "ONE")
+        for number in 0..<700 {
+            _ = reader.call("GET", "popular")
+            _ = cluster.call([["SET", "k\(number)", Self.value, "EX", "1000"]])
+        }
+        #expect(cluster.call([["GET", "popular"], ["GET", "k0"]]).reply == "$1\r\nv\r\n$-1\r\n")
+    }
+
+    @Test("a node that was absent evicts nothing, and decides again once it is in sync (E2)", .long)
+    func absence() {
+        let cluster = makeCluster()
+        recordAbsence(of: cluster.nodes[1])
+        for number in 0..<700 { _ = cluster.call([["SET", "k\(number)", Self.value]]) }
+        let evictions = cluster.nodes[1].node.store.statistics.evictions
+        #expect(evictions.unread == 0 && evictions.byPeer > 0)
+        #expect(cluster.nodes[1].metrics.overloaded == 0)
+        cluster.run(for: .seconds(2))
+        #expect(deferring(in: cluster) == [false, false, false])
+    }
+
+    @Test("no node defers if all were absent (E2)")
+    func allAbsent() {
+        let cluster = makeCluster()
+        for test in cluster.nodes { recordAbsence(of: test) }
+        #expect(deferring(in: cluster) == [true, true, true])
+        cluster.run(for: .milliseconds(400))
+        #expect(deferring(in: cluster) == [false, false, false])
+    }
+
+    @Test(
+        "an owner evicts what a peer lacks, but only down to what that peer could hold (E2)",
+        arguments: [(50, 7000, 50), (5000, 7000, 700), (5000, 6300, 0), (5000, 100, 0)])
+    func room(missing: Int, used: Int, evicted: Int) throws {
+        let bytes = RoomRequestMessage(missingBytes: missing, bytesPerPartition: 640).encoded()
+        let decoded = bytes.withUnsafeBytes { RoomRequestMessage(decoding: $0) }
+        #expect(try #require(decoded).bytesToEvict(usedBytes: used, partitions: 10) == evicted)
+    }
+}
