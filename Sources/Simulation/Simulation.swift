@@ -120,6 +120,11 @@ extension Simulator {
         checkSpans()
         stalledClients.checkClientMemory()
         checkSlowTransfer()
+        if plan.evictingMemory != nil, plan.bandwidth == nil, violations.isEmpty,
+            let machine = machinesInService.randomElement(using: &random)
+        {
+            checkPopularKey(readAt: random.oneIn(2) ? .one : .quorum, through: machine)
+        }
         if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
         for machine in machines { checkCompression(on: machine) }

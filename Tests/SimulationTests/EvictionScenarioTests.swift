@@ -44,6 +44,16 @@ struct EvictionScenarioTests {
         #expect(scenario.simulator.quiescenceBlocker() == nil)
     }
 
+    @Test(
+        "a popular key stays, and the checker detects its loss if reads are not reported (E2)",
+        arguments: [Consistency.one, .quorum], [false, true])
+    func popularKey(level: Consistency, hasBug: Bool) throws {
+        let simulator = try Self.scenario(bug: hasBug ? .unreportedReads : nil).simulator
+        simulator.checkPopularKey(readAt: level, through: simulator.machines[0])
+        #expect(simulator.violations.contains { $0.hasSuffix("(E2)") } == hasBug)
+        #expect(simulator.coverage["popular key that outlasted others"] == (hasBug ? nil : 1))
+    }
+
     @Test("the checker detects the stale read when owners do not share evictions (E1)")
     func planted() throws {
         let scenario = try Self.scenario(bug: .forgottenEvictions)
