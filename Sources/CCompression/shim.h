@@ -2,6 +2,7 @@
 #pragma once
 // Both libraries are linked statically, which these interfaces require (docs/design/storage.md).
 #define LZ4_HC_STATIC_LINKING_ONLY
+#define LZ4_STATIC_LINKING_ONLY
 #define ZDICT_STATIC_LINKING_ONLY
 
 #include <lz4.h>

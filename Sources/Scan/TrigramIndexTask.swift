@@ -90,7 +90,8 @@ package struct TrigramIndexTask: Sendable {
         let stored = order.snapshot.tail
         let text = plain + min(decoded, 2 * stored)
         let share = text / Self.bytesPerIndexByte + compressed / Self.compressedBytesPerIndexByte
-        return max(min(share, stored), Self.minBlocksOfIndex * blockSize)
+        let wanted = max(min(share, stored), Self.minBlocksOfIndex * blockSize)
+        return min(wanted, order.maxBytes ?? .max)
     }
 
     private static func isIntact(_ segment: SegmentSnapshot) -> Bool {

@@ -180,7 +180,7 @@ public final class GrepvineServer: @unchecked Sendable {
             pool: threads > 1 ? SearchPool(name: configuration.node.name, count: threads) : nil)
         let name = configuration.node.name
         matchThread = try Worker("\(name)-match", wakeup: wakeup, body: MatchThread.matchChanges)
-        indexThread = try Worker("\(name)-index", capacity: 2, isBackground: true, wakeup: wakeup)
+        indexThread = try Worker("\(name)-index", capacity: 2, niceness: 39, wakeup: wakeup)
         prefaultThread = try Worker("\(name)-pages", capacity: 4, wakeup: wakeup) { pages, _ in
             // Runs at normal priority, because the node's thread cannot map or unmap memory while a
             // prefault is in progress.
@@ -217,7 +217,8 @@ public final class GrepvineServer: @unchecked Sendable {
         // The node bounds the number of password hashes and of decoded reads itself.
         credentialThread = try Worker("\(name)-logins", wakeup: wakeup)
         decodeThread = try Worker("\(name)-decode", wakeup: wakeup)
-        compressionThread = try Worker("\(name)-compress", isBackground: true, wakeup: wakeup)
+        // A cache evicts what this thread has no time for, so it must run on a busy machine too.
+        compressionThread = try Worker("\(name)-compress", niceness: 5, wakeup: wakeup)
         coldReadThread = try writeAheadLog.map { [wakeup] _ in
             try ColdReadThread(
                 "\(name)-values", capacity: ColdReadThread.capacity, wakeup: wakeup,

@@ -51,20 +51,16 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// Returns the newest record of a key, even if it is a tombstone or has expired. The view is
     /// valid until the next mutation, and may be the input of that mutation unless the store
-    /// evicts or compresses. Read its value through `original(of:)`.
+    /// has a memory limit. Read its value through `original(of:)`.
     package func find(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
         return segments.bases.record(RecordAddress(slot: slot.pointee))
     }
 
-    /// Like `find`, but also sets the record's accessed bit, which delays compression and eviction.
-    /// This costs one memory write to a line already in the CPU cache, and only if the bit was
-    /// clear.
+    /// Like `find`, but also counts a read, which delays compression and eviction.
     package func read(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
-        if slot.pointee & KeyIndex.accessedBit == 0 {
-            slot.pointee |= KeyIndex.accessedBit
-        }
+        slot.countRead()
         return segments.bases.record(RecordAddress(slot: slot.pointee))
     }
 
@@ -141,7 +137,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             segments: segments.count, liveBytes: liveBytes, deadBytes: segments.deadBytes,
             indexBytes: index.bytes, allocatedBytes: allocatedBytes,
             copiedBytes: compactor.copiedBytes, expiredKeys: expiryScan.expired,
-            searchIndexBytes: segments.searchIndexBytes, searchIndexedBytes: searchIndexedBytes,
+            searchIndexBytes: segments.searchIndexBytes, searchIndexedBytes: segments.indexedBytes,
             evictions: evictor.counts, evictionHistoryCount: evictor.history.count,
             evictionHistoryBytes: evictor.history.bytes,
             coldBytes: segments.cold.bytes - segments.cold.dead, bytesPerKey: bytesPerKey,
@@ -155,10 +151,13 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     var liveBytes: Int { segments.usedBytes - segments.deadBytes }
-    var allocatedBytes: Int { segments.mappedBytes + segments.bitmapBytes + indexBytes }
-    /// The bytes used by the key index, the search indexes, the eviction history and dictionaries.
-    var indexBytes: Int {
-        index.bytes + segments.searchIndexBytes + evictor.history.bytes
+    var allocatedBytes: Int {
+        segments.mappedBytes + segments.bitmapBytes + segments.searchIndexBytes + tableBytes
+    }
+    /// The part of the capacity that is not available for records.
+    var indexBytes: Int { tableBytes + searchIndexBudget() }
+    var tableBytes: Int {
+        index.bytes + evictor.history.bytes + evictor.ghosts.bytes
             + dictionaries.statistics.dictionaryBytes
     }
 
@@ -190,7 +189,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     ///
     /// If `expected` is given, the stored version must also not be higher than it. An absent key is
     /// lower than every version. The bytes may come from a record that `find` returned, unless the
-    /// store evicts or compresses.
+    /// store has a memory limit.
     package mutating func merge(
         key: UnsafeRawBufferPointer, hash: KeyHash, version: Version, kind: RecordKind = .value,
         expiry: WallTime? = nil, contentType: ContentType = .bytes,
@@ -221,8 +220,13 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         _ source: RecordWriter.Source, _ hash: KeyHash, _ expected: Version?, isCopy: Bool,
         _ admission: WriteAdmission
     ) -> MergeOutcome {
-        compress(toFit: source.size)
-        if configuration.evictsOrSpills { evictInProportion(to: source.size) }
+        if mayLackRoom(for: source.size) {
+            let isTransfer = isCopy && !evictor.isDecider[hash.tableNumber]
+            makeRoom(toWrite: source.size, isTransfer: isTransfer) { store in
+                guard let stored = store.find(source.key, hash) else { return 0 }
+                return stored.version < source.version ? stored.footprint : nil
+            }
+        }
         let slot = index.slot(of: source.key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
         if let version = stored?.version {
@@ -281,16 +285,20 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         RecordWriter.write(source, at: segments.bases.pointer(address))
         segments.didWrite(at: address)
         addToCounters(source, replacing: stored)
+        if configuration.evicts { evictor.written.record(source.size) }
         if let slot, let stored {
+            if configuration.evicts { willReplace(stored, in: slot, with: source, hash) }
             versionHistory.insert(versionOf: stored)
             replace(slot, stored, by: address)
         } else {
             index.insert(hash, address, segments.bases)
+            if configuration.evicts, source.kind == .value, readmit(hash) {
+                index.slot(at: address, hash)?.markAsRead()
+            }
         }
     }
 
-    /// Allocates space for a record, or returns nil if memory or the log is full. At the memory
-    /// limit it counts the rejection and compacts, so that the next write may succeed.
+    /// Allocates space for a record, or returns nil if memory or the log is full.
     @inline(__always)
     private mutating func allocate(
         for source: RecordWriter.Source, replacing stored: RecordView?, _ admission: WriteAdmission
@@ -301,7 +309,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             admits(size, freeing: old, isTombstone: source.kind == .tombstone)
                 || reserveAdmits(size, freeing: old, admission)
         else {
-            compactUnderPressure(for: size)
             rejectedMerges += 1
             return nil
         }
@@ -560,11 +567,11 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 }
 
 extension StoreConfiguration {
-    /// The segment size, capped at 1/32 of the memory limit (but at least 4 KiB) so that compaction
-    /// always has several segments to work with. With eviction or spilling the cap is 1/64.
+    /// The segment size, capped at 1/64 of the memory limit (but at least 4 KiB) so that compaction
+    /// always has several segments to work with.
     var effectiveSegmentSize: Int {
         guard let memoryLimit else { return segmentSize }
-        return min(segmentSize, max(4096, memoryLimit / (evictsOrSpills ? 64 : 32)))
+        return min(segmentSize, max(4096, memoryLimit / 64))
     }
 }
 
@@ -584,7 +591,7 @@ extension RecordWriter.Source {
     fileprivate func hasSameCounters(_ stored: RecordView) -> Bool {
         kind == .value && expiry == nil && contentType == .bytes && stored.contentType == .bytes
             && !stored.isTombstone && !stored.isExpiring && !stored.isCompressed
-            && stored.size == size
+            && !stored.isStub && stored.size == size
     }
 
     /// Two owners can evict a version at different times. All keep the later tombstone, so that
@@ -643,11 +650,10 @@ extension RecordStore {
         addToCounters(source, replacing: stored)
         RecordWriter.write(source, at: segments.bases.pointer(address))
         segments.didWrite(at: address)
-        // Mark the record as accessed, so that eviction treats it as recently written.
-        if configuration.evictsOrSpills { slot.pointee |= KeyIndex.accessedBit }
-        if configuration.evictsOnlyExpiring, source.storedExpiry != 0 {
-            evictor.skippedSegments[address.segment] = nil
-        }
+        guard configuration.evictsOrSpills else { return }
+        // The record keeps its place in the queue, although it was just written.
+        slot.markAsRead()
+        if source.kind == .value { evictor.skippedSegments[address.segment] = nil }
     }
 }
 
@@ -677,10 +683,14 @@ extension RecordStore {
     ) -> MergeOutcome {
         let size = Self.size(ofBatch: records)
         precondition(size <= Self.maxBatchSize, "a batch of \(size) bytes fits into no segment")
-        compress(toFit: size)
-        if configuration.evictsOrSpills { evictInProportion(to: size) }
-        // Compaction can change stored records, so it runs before they are compared.
-        if !admits(size, freeing: 0, isTombstone: false) { compactUnderPressure(for: size) }
+        // Making room can change stored records, so it comes before they are compared.
+        if mayLackRoom(for: size) {
+            makeRoom(toWrite: size, isTransfer: false) { store in
+                var replaced = 0
+                for record in records { replaced += store.find(record.key)?.footprint ?? 0 }
+                return replaced
+            }
+        }
         var replaced = 0
         for record in records {
             let (stored, limit) = record.withSource { source in
@@ -883,6 +893,8 @@ struct SegmentIndexingActivity {
 /// segment in the meantime.
 package struct SegmentIndexingJob: Sendable {
     package let snapshot: SegmentSnapshot
+    /// The size that the index should not exceed; nil while memory is plentiful.
+    package let maxBytes: Int?
     let number: Int
     let serial: UInt64
 }
@@ -913,19 +925,28 @@ extension RecordStore {
         }
     }
 
-    /// Returns a job for the segment with the most unindexed bytes; nil if no segment is due or
-    /// there is no memory for its index.
+    /// Returns a job for the segment with the most unindexed bytes, of the main queue first; nil if
+    /// no segment is due or there is no memory for its index.
     package func nextToIndex() -> SegmentIndexingJob? {
-        var best: (number: Int, gain: Int)?
-        for number in segments.states.indices {
-            let gain = gain(of: segments.states[number])
-            if gain > best?.gain ?? 0 { best = (number, gain) }
+        guard evictor.written.excessBytes <= capacity / 16 else { return nil }
+        let compressesSmallQueue = compressesSmallQueue
+        var best = (priority: 0, gain: 0, number: 0)
+        for (number, state) in segments.states.enumerated() {
+            let isLeaving =
+                state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
+                && (compressesSmallQueue || !state.isInSmallQueue)
+            let (priority, gain) = (state.isInSmallQueue ? 0 : 1, isLeaving ? 0 : gain(of: state))
+            if gain > 0, (priority, gain) > (best.priority, best.gain) {
+                best = (priority, gain, number)
+            }
         }
-        guard let number = best?.number,
-            let snapshot = segments.states[number].snapshot(dictionaries.all)
-        else { return nil }
+        let state = segments.states[best.number]
+        guard let snapshot = state.snapshot(dictionaries.all) else { return nil }
+        let isScarce = usedBytes > capacity / 3 && !configuration.spills
         return SegmentIndexingJob(
-            snapshot: snapshot.withoutIndex, number: number, serial: snapshot.serial)
+            snapshot: snapshot.withoutIndex,
+            maxBytes: isScarce ? state.liveBytes / Self.bytesPerIndexByte : nil,
+            number: best.number, serial: snapshot.serial)
     }
 
     /// Attaches a finished index to its segment. Returns false if the segment was freed or the
@@ -936,8 +957,7 @@ extension RecordStore {
             segments.states.indices.contains(job.number)
             ? segments.states[job.number] : SegmentState()
         guard !state.isFree, state.serial == job.serial else { return false }
-        let previousSize = state.searchIndex?.footprint ?? 0
-        guard hasMemory(forIndexOf: index.footprint - previousSize) else {
+        guard hasMemory(forIndexOf: index.footprint, state) else {
             segments.update(job.number) { $0.missingBytes = index.footprint }
             return false
         }
@@ -949,9 +969,20 @@ extension RecordStore {
         return true
     }
 
-    /// The number of segment bytes covered by search indexes.
-    var searchIndexedBytes: Int {
-        segments.states.reduce(0) { $0 + ($1.searchIndex?.covered ?? 0) }
+    /// The bytes of records for each byte of search index, once memory is scarce.
+    private static let bytesPerIndexByte = 8
+
+    /// The part of the capacity that search indexes take, whether they are built or not. It depends
+    /// on the records alone, unless the indexes exceed their share by 1/64 of the capacity.
+    func searchIndexBudget(adding added: (index: Int, covered: Int) = (0, 0)) -> Int {
+        let built = segments.searchIndexBytes + added.index
+        // With spilling enabled, indexes are stored in files if possible and use no memory.
+        guard configuration.reservesSearchIndexes, configuration.memoryLimit != nil,
+            !configuration.spills
+        else { return built }
+        let share = (segments.indexedBytes + added.covered) / Self.bytesPerIndexByte
+        return (liveBytes - counters.totals.tombstoneBytes) / Self.bytesPerIndexByte
+            + max(0, built - share - capacity / 64)
     }
 
     private static let minIdleTicks = 10
@@ -976,7 +1007,6 @@ extension RecordStore {
         let isBeingOverwritten =
             state.deadBytes * 4 > state.tail && indexing.settledTicks < Self.minSettledTicks
         guard state.holdsFullRecords, gain > 0, !isBeingOverwritten else { return 0 }
-        if state.awaitsCompression, isCompressing, segmentLog?.isOutOfSpace != true { return 0 }
         let isIdle = indexing.idleTicks >= Self.minIdleTicks
         let isDue =
             state.isOpen
@@ -984,20 +1014,19 @@ extension RecordStore {
                 || indexing.stableTicks >= Self.minIdleTicks
                     && gain >= max(Self.minGrowingSegmentGain, (state.tail - gain) / 4)
             : isIdle
-        // With spilling enabled, indexes are stored in files if possible and use no memory.
-        let estimate = configuration.spills ? 0 : state.tail / 5
+        let estimate = configuration.spills ? 0 : state.liveBytes / Self.bytesPerIndexByte
         let expected = indexing.missingBytes > 0 ? indexing.missingBytes : estimate
-        let growth = expected - (state.searchIndex?.footprint ?? 0)
-        return isDue && hasMemory(forIndexOf: growth) ? gain : 0
+        return isDue && hasMemory(forIndexOf: expected, state) ? gain : 0
     }
 
-    /// Returns whether an index of this size fits. Records and indexes share three quarters of the
-    /// memory limit (see `admits`), and an index must not cause a rejected write or an eviction.
-    private func hasMemory(forIndexOf bytes: Int) -> Bool {
-        guard let limit = configuration.memoryLimit, bytes > 0 else { return true }
-        return liveBytes + indexBytes + bytes
-            <= (configuration.evictsOrSpills ? evictionThresholds.soft : capacity)
-            && allocatedBytes + bytes + segments.maxSegmentSize <= limit
+    /// Returns whether a segment can get an index of this size without causing a rejected write.
+    private func hasMemory(forIndexOf bytes: Int, _ state: SegmentState) -> Bool {
+        let added = bytes - (state.searchIndex?.footprint ?? 0)
+        guard let limit = configuration.memoryLimit, added > 0 else { return true }
+        let covered = state.liveBytes - state.indexedBytes
+        let growth = searchIndexBudget(adding: (added, covered)) - searchIndexBudget()
+        return growth <= max(0, capacity - usedBytes)
+            && allocatedBytes + added + 3 * segments.maxSegmentSize <= limit
     }
 }
 

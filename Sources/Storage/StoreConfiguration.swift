@@ -7,7 +7,7 @@ package struct StoreConfiguration: Sendable {
     /// node uses little memory.
     package var firstSegmentSize: Int
     /// The memory limit for segments and indexes together, in bytes; nil for no limit. At the
-    /// limit, writes are rejected as `overloaded`. A quarter is reserved as headroom for dead bytes
+    /// limit, writes are rejected as `overloaded`. An eighth is reserved as headroom for dead bytes
     /// and compaction.
     package var memoryLimit: Int?
     /// Whether values that have not been read recently are evicted near the memory limit, so that
@@ -18,6 +18,8 @@ package struct StoreConfiguration: Sendable {
     /// Whether values that have not been read recently are spilled to disk: they leave memory but
     /// remain readable from the log.
     package var spills: Bool
+    /// Whether memory is set aside for the search indexes that have not been built yet.
+    package var reservesSearchIndexes = false
     package var compression = CompressionMode.off
     /// The new bytes that an open segment must have before they are compressed. Fewer would be too
     /// few to train a dictionary on.

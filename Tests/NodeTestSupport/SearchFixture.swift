@@ -87,7 +87,8 @@ final class SearchFixture {
     func indexEverySegment(blockSize: Int) {
         for segment in store.snapshot() {
             let number = store.segments.states.firstIndex { $0.serial == segment.serial } ?? 0
-            let job = SegmentIndexingJob(snapshot: segment, number: number, serial: segment.serial)
+            let job = SegmentIndexingJob(
+                snapshot: segment, maxBytes: nil, number: number, serial: segment.serial)
             let report = TrigramIndexTask(order: job, blockSize: blockSize).run()
             if let index = report.index { _ = store.attach(index, to: job) }
         }

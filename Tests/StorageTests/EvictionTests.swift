@@ -161,8 +161,7 @@ struct EvictionTests {
         #expect(store.digest(of: Partition(of: "key-1")) == .empty)
     }
 
-    @Test(
-        "a node evicts from its own share until memory is nearly full, and notifies owners", .long)
+    @Test("a node evicts only where it decides, and notifies the other owners", .long)
     func leading() {
         let store = Self.store()
         store.store.configureEviction(
@@ -178,12 +177,15 @@ struct EvictionTests {
         #expect(notified.count >= 100)
         #expect(notified.allSatisfy { Partition(of: $0).number % 2 == 0 })
         #expect(notified.allSatisfy { store.record($0) == nil })
-        // No peer evicts from the other half, so this node eventually does.
         for number in written + 1..<40_000 {
-            #expect(store.merge(Self.record(number, UInt64(number + 1))) == .accepted)
+            store.merge(Self.record(number, UInt64(number + 1)))
             notified += store.takeEvictionNotices()
         }
-        #expect(notified.contains { Partition(of: $0).number % 2 == 1 })
+        #expect(notified.allSatisfy { Partition(of: $0).number % 2 == 0 })
+        #expect(store.merge(Self.record(-1, 50_000, 20_000)) == .overloaded)
+        store.store.configureEviction(
+            owned: Array(Partition.all), deciding: Array(Partition.all), notifiesOwners: true)
+        #expect(store.merge(Self.record(-1, 50_000, 20_000)) == .accepted)
     }
 
     @Test("uncollected eviction notices use bounded memory", .long)

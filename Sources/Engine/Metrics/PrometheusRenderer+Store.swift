@@ -54,7 +54,7 @@ extension PrometheusRenderer {
             metrics.reads.sampledMisses)
         report.counter(
             "keyspace_evicted_misses_total",
-            "Sampled misses on recently evicted keys. More memory would avoid most of them.",
+            "Sampled misses on recently evicted keys, which more memory would mostly avoid.",
             metrics.reads.evictedMisses)
         report.counter(
             "listing_records_total",

@@ -225,6 +225,7 @@ package struct Node: ~Copyable {
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
+        if replica.store.mayHaveCompressionJob { replica.compress(after: nil, &context) }
     }
 
     /// Starts the atomic commands and requests that were held back for batching or for an earlier

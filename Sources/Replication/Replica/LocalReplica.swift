@@ -375,7 +375,10 @@ extension LocalReplica {
 
     package mutating func endFullCompaction() -> Int { store.endFullCompaction() }
 
-    package mutating func compress(toFit size: Int) { store.compress(toFit: size) }
+    /// Compresses for writes to come, unless eviction can make room for them.
+    package mutating func compress(toFit size: Int) {
+        if !store.isEvicting || size > store.room { store.compress(toFit: size) }
+    }
 
     package mutating func compactForLogSpace(minDeadBytes: Int) {
         store.compactForLogSpace(minDeadBytes: minDeadBytes)
@@ -1023,6 +1026,7 @@ extension NodeConfiguration {
             evictionHistorySize: limits.evictionHistorySize,
             seed: seed)
         settings.evictsOnlyExpiring = settings.evicts && limits.eviction == .volatileS3fifo
+        settings.reservesSearchIndexes = indexesForGrep
         settings.compression = limits.valueCompression.mode
         if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
         var store = RecordStore(configuration: settings)

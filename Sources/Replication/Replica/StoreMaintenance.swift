@@ -21,6 +21,7 @@ package struct StoreMaintenance {
     /// Starts a new cycle. Called every 100 ms, which leaves time for 50 slices.
     mutating func beginCycle(_ store: inout RecordStore, _ context: borrowing NodeContext) {
         store.releaseIdleSpare()
+        store.tickEviction()
         store.tickCompression()
         store.evictionTime = max(context.now.wall, context.clock.latest.wall)
         store.use(hugePages: !context.isRebalancingUnderLoad)

@@ -79,7 +79,7 @@
         let budget =
             maxBytes(estimatedBytes) - parts.all.reduce(records.count / 8) { $0 + $1.count }
         var writer = SignatureWriter(
-            layout, counts, maxBytes: budget, maxSharedBytes: max(budget, storedBytes / 4))
+            layout, counts, maxBytes: budget, maxSharedBytes: max(budget, storedBytes / 10))
         for group in 0..<layout.rowBytes {
             let bytes = unsafe reader.read(group, decode, decompress, shouldStop) { block, text in
                 unsafe collector.add(text, block: block) { writer.add(long: $0) }

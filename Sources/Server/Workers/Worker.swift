@@ -54,16 +54,16 @@ final class Worker<Job: Sendable, Report: Sendable>: @unchecked Sendable {
 typealias TaskThread<Output: Sendable> = Worker<@Sendable () -> Output, Output>
 
 extension Worker where Job == @Sendable () -> Report {
-    /// - Parameter isBackground: Whether the thread has the lowest priority, and releases its free
-    ///   memory when idle.
+    /// - Parameter niceness: The steps by which the thread lowers its priority. Such a thread also
+    ///   releases its free memory when idle.
     convenience init(
-        _ name: String, capacity: Int = .max, isBackground: Bool = false, wakeup: Wakeup
+        _ name: String, capacity: Int = .max, niceness: Int32 = 0, wakeup: Wakeup
     ) throws(SocketError) {
         try self.init(name, capacity: capacity, wakeup: wakeup) { tasks, results in
-            if isBackground { grepvine_lower_thread_priority(39) }
+            if niceness > 0 { grepvine_lower_thread_priority(niceness) }
             var hasWorked = false
             func trimHeap() {
-                if hasWorked, isBackground { grepvine_trim_heap() }
+                if hasWorked, niceness > 0 { grepvine_trim_heap() }
                 hasWorked = false
             }
             tasks.serve(idle: trimHeap) { batch in

@@ -23,7 +23,7 @@ struct CompactionState {
     static let scanRatio = 5
     /// The bytes that compaction scans per byte written near the memory limit, where the segments
     /// it chooses hold less dead data.
-    static let urgentScanRatio = 12
+    static let urgentScanRatio = 24
     /// The compaction work, in bytes to scan, that writes accumulate before it is performed. A
     /// batch is cheaper than single records and still takes only microseconds.
     static let batchBytes = 16 << 10
@@ -75,9 +75,12 @@ extension RecordStore {
     @discardableResult
     package mutating func compact(budget bytes: Int, now: WallTime) -> Int {
         compactor.now = now
-        let minAllowance = segments.sealedBytes / 16
+        // Writes let dead records borrow the memory of the search indexes that are not built yet.
+        let allowance = deadAllowance(
+            sparing: max(0, searchIndexBudget() - segments.searchIndexBytes))
         let isEager = segmentLog?.isOutOfSpace ?? !isKeepingIndexes
-        return compact(bytes, allowance: isEager ? minAllowance : deadAllowance)
+        return compact(
+            bytes, allowance: isEager ? min(allowance, segments.sealedBytes / 16) : allowance)
     }
 
     /// Whether compaction waits for writes to pause. Moved records lose their search index, and
@@ -109,12 +112,12 @@ extension RecordStore {
 
     /// The dead bytes tolerated before writes trigger compaction: a quarter of the bytes in sealed
     /// segments, or less near the memory limit.
-    private var deadAllowance: Int {
+    private func deadAllowance(sparing spared: Int = 0) -> Int {
         let quarter = segments.sealedBytes / 4
         guard let limit = configuration.memoryLimit else { return quarter }
-        let others = allocatedBytes - segments.deadBytes
+        let others = allocatedBytes + spared - segments.deadBytes
         let free = limit - others - 4 * segments.maxSegmentSize
-        return min(quarter, max(segments.sealedBytes / 16, free))
+        return min(quarter, max(segments.sealedBytes / 32, free))
     }
 
     /// Returns the next segment to compact; nil if there is too little to reclaim.
@@ -158,7 +161,8 @@ extension RecordStore {
     /// Performs compaction work in proportion to the size of a record just written or removed.
     mutating func compactInProportion(to size: Int) {
         compactor.recentBytes += size
-        guard compactor.victim != 0 || needsCompaction(deadAllowance) || needsColdCompaction else {
+        guard compactor.victim != 0 || needsCompaction(deadAllowance()) || needsColdCompaction
+        else {
             compactor.debt = 0
             return
         }
@@ -167,19 +171,26 @@ extension RecordStore {
         guard compactor.debt >= CompactionState.batchBytes else { return }
         let debt = compactor.debt
         compactor.debt = 0
-        compact(debt, allowance: deadAllowance)
+        compact(debt, allowance: deadAllowance())
     }
 
-    /// Compacts aggressively after a write was rejected for lack of memory, so that the next one
-    /// may succeed. If there is nothing to compact, a store that evicts or spills does that.
-    mutating func compactUnderPressure(for size: Int) {
-        let budget = max(16 * CompactionState.batchBytes, 4 * size)
-        guard compact(budget, allowance: segments.sealedBytes / 16) == 0,
-            configuration.evictsOrSpills, usedBytes + size <= evictionThresholds.soft
-        else { return }
-        // Partly filled pages have used up the memory before the records have reached the threshold
-        // for eviction, so make room as for a record that exceeds it.
-        evict(budget, for: evictionThresholds.hard - usedBytes + size)
+    /// Compacts until `size` bytes can be allocated, within a bound. If there is nothing to
+    /// compact, a store that evicts or spills does that.
+    mutating func compactUnderPressure(for size: Int, mayEvict: Bool) {
+        let step = CompactionState.batchBytes
+        var budget = CompactionState.urgentScanRatio * (segments.maxSegmentSize + size)
+        while budget > 0, !canAllocate(size) {
+            segments.releaseSpare()
+            if canAllocate(size) { return }
+            var scanned = compact(step, allowance: segments.sealedBytes / 64)
+            if scanned == 0, mayEvict, configuration.evictsOrSpills {
+                // Partly filled pages have used up the memory before the records have reached the
+                // threshold for eviction, so make room as for a record that exceeds it.
+                scanned = evict(step, for: max(size, capacity - usedBytes))
+            }
+            guard scanned > 0 else { return }
+            budget -= scanned
+        }
     }
 
     @discardableResult
@@ -254,7 +265,12 @@ extension RecordStore {
         {
             return true
         }
-        return move(record, slot, to: segments.states[from.segment].queue, mayUseReserve: true)
+        // A store whose peers make all the room never scans its small queue, so it promotes here.
+        var queue = segments.states[from.segment].queue
+        if isEvicting, segments.states[from.segment].isInSmallQueue, slot.frequency > 0 {
+            (queue, slot.frequency) = (.main, 1)
+        }
+        return move(record, slot, to: queue, mayUseReserve: true)
     }
 
     /// Whether a further open segment takes no memory or log space that records need.
@@ -419,7 +435,8 @@ extension RecordStore {
         fullCompaction.work += sample.valueBytes
         let candidates = [.empty] + dictionaries.active
         let chosen =
-            sample.chooseDictionary(among: candidates, newSize: newDictionarySize) ?? .empty
+            sample.chooseDictionary(among: candidates, newSize: newDictionarySize, isFast: false)
+            ?? .empty
         if dictionaries.all[id: chosen.id]?.content.bytes.elementsEqual(chosen.content.bytes)
             == true
         {

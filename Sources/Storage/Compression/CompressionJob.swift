@@ -1,12 +1,12 @@
 import GrepvineCompression
 
-/// One step in the compression of a segment. The job is immutable, so any thread may run it.
+/// One step in the compression of a segment. Any thread may run it.
 package struct CompressionJob: Sendable {
     enum Work {
         /// Samples the records that start in the range, and chooses a dictionary for them.
         case probe(Range<Int>, candidates: [ValueDictionary], newSize: Int)
         /// Compresses the records at the offsets.
-        case batch([Int], ValueDictionary)
+        case batch([Int], ValueDictionary, BlockCompressor)
     }
 
     /// The outcome of a job. It retains the segment, which prevents overwrites in place.
@@ -25,6 +25,7 @@ package struct CompressionJob: Sendable {
     let number: Int
     let segment: SegmentSnapshot
     let retired: [UInt32]
+    let isFast: Bool
     let work: Work
     /// The job's duration, as the number of bytes that could be compressed in the same time.
     let cost: Int
@@ -38,11 +39,12 @@ package struct CompressionJob: Sendable {
             let (end, hasRetired) = read(range, into: &sample)
             result.end = end
             result.valueBytes = sample.valueBytes
-            result.dictionary = sample.chooseDictionary(among: candidates, newSize: newSize)
+            result.dictionary = sample.chooseDictionary(
+                among: candidates, newSize: newSize, isFast: isFast)
             // A retired dictionary is freed even if its last values grow.
             if hasRetired, result.dictionary == nil { result.dictionary = .empty }
-        case .batch(let offsets, let dictionary):
-            if !offsets.isEmpty { compress(offsets, with: dictionary, into: &result) }
+        case .batch(let offsets, let dictionary, let compressor):
+            compress(offsets, with: dictionary, compressor, into: &result)
         }
         return result
     }
@@ -69,15 +71,17 @@ package struct CompressionJob: Sendable {
     }
 
     private func compress(
-        _ offsets: [Int], with dictionary: ValueDictionary, into result: inout Result
+        _ offsets: [Int], with dictionary: ValueDictionary, _ compressor: BlockCompressor,
+        into result: inout Result
     ) {
-        let (compressor, decompressor) = (BlockCompressor(dictionary.content), RecordDecompressor())
+        let decompressor = RecordDecompressor()
         // A corrupt value must not get a new checksum, or the scrub would never find it.
         let intact = segment.dictionaries.filter { retired.contains($0.id) && $0.isIntact }
         for offset in offsets {
             let stored = segment.record(at: offset)
             guard stored.hasValidChecksum, let record = decompressor.original(of: stored, intact),
-                stored.isCompressed || record.valueLength < 512 || !record.value.looksRandom
+                isFast || stored.isCompressed || record.valueLength < 512
+                    || !record.value.looksRandom
             else { continue }
             let block = compressor.compress(record.value)
             guard stored.isCompressed || record.size(withBlock: block) < record.size / 16 * 15

@@ -1,3 +1,5 @@
+import GrepvineCompression
+
 /// When a store compresses its values.
 package enum CompressionMode: Sendable {
     case off
@@ -36,6 +38,12 @@ struct CompressionState {
     /// The store's next serial number when a write last found nothing to compress. Writes look
     /// again after the next new segment or tick.
     var exhaustedAt: UInt64 = 0
+    /// The store's next serial number when the worker last asked for a job.
+    var searchedAt: UInt64 = 0
+    /// The bytes that may still be compressed without another probe.
+    var trustedBytes = 0
+    /// The compressor of the last batch, which has prepared its dictionary; nil while a job has it.
+    var idleCompressor: BlockCompressor?
     /// Whether a segment could not be allocated since the last tick.
     var isPaused = false
     var inlineBytes: UInt64 = 0
@@ -56,6 +64,18 @@ struct CompressionState {
     /// Makes the next job a probe that trains a dictionary.
     mutating func forgetDictionary() {
         (dictionaryID, probedEnd, training) = (ValueDictionary.empty.id, 0, TrainingSchedule())
+        (trustedBytes, idleCompressor) = (0, nil)
+    }
+
+    mutating func takeCompressor(for dictionary: BlockDictionary, isFast: Bool)
+        -> BlockCompressor
+    {
+        if let idle = idleCompressor.take(), idle.dictionary === dictionary,
+            idle.isFast == isFast
+        {
+            return idle
+        }
+        return BlockCompressor(dictionary, isFast: isFast)
     }
 }
 

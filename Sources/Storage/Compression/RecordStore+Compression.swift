@@ -4,11 +4,27 @@ import GrepvineDistCore
 /// Compression as a tier of the store (docs/design/storage.md). A compressed copy replaces a record
 /// in the way that compaction moves one, so versions and digests do not change.
 extension RecordStore {
-    /// The memory use above which writes compress, so that nothing is evicted, spilled or refused
-    /// because the worker is behind.
+    /// The memory use above which writes compress, so that nothing is spilled or refused because
+    /// the worker is behind. A store that may evict gets there only if it finds nothing to evict.
     private var inlineThreshold: Int {
-        configuration.evictsOrSpills ? evictionThresholds.soft : capacity - capacity / 32
+        if isEvicting { return capacity + transientBytes }
+        return evictor.mode == .spilling ? evictionThresholds.soft : capacity - capacity / 32
     }
+
+    /// Whether values are compressed before they reach the main queue. Most leave the small queue
+    /// unread, so this pays only if that queue is long, and turns over slowly or needs more space.
+    var compressesSmallQueue: Bool {
+        guard isEvicting, configuration.compression != .always else { return true }
+        let bytes = segments.states.reduce(0) { $0 + ($1.isInSmallQueue ? $1.liveBytes : 0) }
+        return bytes > liveBytes / 4
+            && (evictor.evicted.excessBytes < capacity || evictor.ghosts.smallQueueShare > 0.25)
+    }
+
+    /// Whether the store evicts, and takes so many writes that LZ4 HC needs over 2 % of a core.
+    private var compressesFast: Bool { isEvicting && evictor.recentBytes > 4 << 20 }
+
+    /// Whether a segment was sealed or promoted since the last call of `nextCompressionJob`.
+    package var mayHaveCompressionJob: Bool { compressor.searchedAt != segments.nextSerial }
 
     /// Whether values can be read without a dictionary and without the disk.
     package var holdsValuesInPlace: Bool {
@@ -17,7 +33,7 @@ extension RecordStore {
 
     var isCompressing: Bool {
         configuration.compression == .always
-            || configuration.compression == .whenScarce && usedBytes > capacity / 3 * 2
+            || configuration.compression == .whenScarce && usedBytes > capacity / 7 * 4
     }
 
     /// The number of the segment being compressed; 0 if there is none or it has left memory.
@@ -34,12 +50,13 @@ extension RecordStore {
         removeUnusedDictionaries()
         guard isCompressing else { return }
         (compressor.ticks, compressor.exhaustedAt) = (compressor.ticks + 1, 0)
-        // The accessed bits are cleared every 100 seconds, unless the eviction scan does that.
+        // The frequencies are cleared every 100 seconds, unless the eviction scan does that.
         let partition = Partition(number: UInt16(compressor.ticks % Partition.count))
         if !configuration.evictsOrSpills {
-            index.forEachSlot(in: partition) { $0.pointee &= ~KeyIndex.accessedBit }
+            index.forEachSlot(in: partition) { $0.frequency = 0 }
         }
         guard compressor.ticks % 8 == 0 else { return }
+        if compressionVictim == 0 { compressor.idleCompressor = nil }
         let hasRetired = dictionaries.retireObsolete()
         _ = dictionaries.repair()
         if hasRetired { compressor.forgetDictionary() }
@@ -63,17 +80,16 @@ extension RecordStore {
 
     /// Returns the next job for the worker, whose result goes to `apply`; nil if there is none.
     package mutating func nextCompressionJob() -> CompressionJob? {
-        nextJob(
-            of: min(CompressionState.batchBytes, segments.maxSegmentSize / 4),
-            mayBegin: isCompressing, isUrgent: usedBytes > inlineThreshold - capacity / 16)
+        compressor.searchedAt = segments.nextSerial
+        return nextJob(
+            of: min(CompressionState.batchBytes, segments.maxSegmentSize / 2),
+            isInline: false)
     }
 
     /// Compresses on the calling thread if `size` more bytes would not fit otherwise.
     @inline(__always)
     package mutating func compress(toFit size: Int) {
-        // The first condition is a quick bound, for stores that have plenty of room.
-        if size > (configuration.memoryLimit ?? .max) / 8 - segments.usedBytes,
-            size > inlineThreshold - usedBytes, compressor.exhaustedAt != segments.nextSerial,
+        if size > inlineThreshold - usedBytes, compressor.exhaustedAt != segments.nextSerial,
             configuration.compression != .off
         {
             compressInline(toFit: size)
@@ -86,7 +102,7 @@ extension RecordStore {
         var budget = CompressionState.inlineAllowance + size * CompressionState.inlineRatio
         let batch = min(CompressionState.inlineBatchBytes, segments.maxSegmentSize)
         while budget > 0, usedBytes + size > inlineThreshold {
-            guard let job = nextJob(of: batch, mayBegin: true, isUrgent: true) else {
+            guard let job = nextJob(of: batch, isInline: true) else {
                 compressor.exhaustedAt = segments.nextSerial
                 return
             }
@@ -96,17 +112,20 @@ extension RecordStore {
         }
     }
 
-    private mutating func nextJob(of bytes: Int, mayBegin: Bool, isUrgent: Bool) -> CompressionJob?
-    {
+    private mutating func nextJob(of bytes: Int, isInline: Bool) -> CompressionJob? {
         let hasSpace = segmentLog?.isOutOfSpace != true && !compressor.isPaused
         if !hasSpace || !segments.states[compressionVictim].awaitsCompression {
             if hasSpace, compressor.probedEnd > 0 { segments.sealIfMostlyDead(compressionVictim) }
-            let next = mayBegin && hasSpace ? nextToCompress(isUrgent: isUrgent) : 0
+            let next =
+                (isInline || isCompressing) && hasSpace ? nextToCompress(isInline: isInline) : 0
             (compressor.victim, compressor.probedEnd) = ((next, segments.states[next].serial), 0)
         }
         let number = compressionVictim
         guard let segment = segments.states[number].snapshot(dictionaries.all) else { return nil }
         let start = segments.states[number].compression.examined
+        if start >= compressor.probedEnd, compressor.trustedBytes > 0 {
+            compressor.probedEnd = min(segment.tail, start + CompressionState.probeBytes)
+        }
         let (work, cost) =
             if start < compressor.probedEnd,
                 let dictionary = dictionaries.all[id: compressor.dictionaryID]
@@ -116,14 +135,22 @@ extension RecordStore {
                 probe(start..<min(segment.tail, start + CompressionState.probeBytes))
             }
         return CompressionJob(
-            number: number, segment: segment, retired: dictionaries.retired, work: work, cost: cost)
+            number: number, segment: segment, retired: dictionaries.retired, isFast: compressesFast,
+            work: work, cost: cost)
     }
 
     /// Returns the oldest segment with records to examine, or 0. Values that are being read follow
     /// when there is no such segment and memory is nearly full.
-    private mutating func nextToCompress(isUrgent: Bool) -> Int {
-        if let number = oldestSegment(where: { $0.awaitsCompression }) { return number }
-        guard isUrgent,
+    private mutating func nextToCompress(isInline: Bool) -> Int {
+        if let number = oldestSegment(where: { $0.awaitsCompression && !$0.isInSmallQueue }) {
+            return number
+        }
+        if isInline || compressesSmallQueue,
+            let number = oldestSegment(where: { $0.awaitsCompression })
+        {
+            return number
+        }
+        guard isInline || usedBytes > inlineThreshold - capacity / 16,
             let number = oldestSegment(where: { $0.compression.hasSkipped && !$0.isOpen })
         else { return 0 }
         segments.updateCompression(number) { $0.restart(includingRead: true) }
@@ -153,7 +180,8 @@ extension RecordStore {
     var newDictionarySize: Int {
         let kept = dictionaries.all.filter { !dictionaries.outdated.contains($0.id) }
         let bytes = kept.reduce(0) { $0 + $1.footprint }
-        let hasRoom = kept.count < DictionaryTable.maxCount && bytes <= capacity / 20
+        let hasRoom =
+            kept.count < DictionaryTable.maxCount && bytes <= capacity / (isEvicting ? 64 : 20)
         return hasRoom ? min(BlockDictionary.maxSize, capacity / 128) : 0
     }
 
@@ -162,7 +190,8 @@ extension RecordStore {
         in number: Int, from start: Int, bytes: Int, _ dictionary: ValueDictionary
     ) -> (CompressionJob.Work, cost: Int) {
         var progress = segments.states[number].compression
-        let sparesRead = configuration.compression != .always && !progress.includesRead
+        let sparesRead =
+            configuration.compression != .always && !progress.includesRead && !isEvicting
         var (offsets, cost) = ([Int](), 0)
         while progress.examined < min(compressor.probedEnd, start + bytes), cost < bytes {
             var group = group(in: number, from: progress.examined)
@@ -173,7 +202,7 @@ extension RecordStore {
                 guard record.needsCompression(retired: dictionaries.retired),
                     let slot = index.slot(at: address, hash)
                 else { continue }
-                if sparesRead, !record.isCompressed, slot.pointee & KeyIndex.accessedBit != 0 {
+                if sparesRead, !record.isCompressed, slot.frequency > 0 {
                     progress.hasSkipped = true
                 } else {
                     offsets.append(address.offset)
@@ -182,8 +211,11 @@ extension RecordStore {
             }
         }
         segments.updateCompression(number) { $0 = progress }
+        compressor.trustedBytes -= cost
+        let blockCompressor = compressor.takeCompressor(
+            for: dictionary.content, isFast: compressesFast)
         return (
-            .batch(offsets, dictionary),
+            .batch(offsets, dictionary, blockCompressor),
             max(cost, (progress.examined - start) / CompressionState.scanSpeedup)
         )
     }
@@ -203,7 +235,9 @@ extension RecordStore {
                 segments.states[number].compression.examined == range.lowerBound
             else { return }
             applyProbe(result, among: candidates)
-        case .batch(_, let dictionary):
+        case .batch(let offsets, let dictionary, let blockCompressor):
+            compressor.idleCompressor = blockCompressor
+            if 2 * result.offsets.count < offsets.count { compressor.trustedBytes = 0 }
             let deadBytes = segments.deadBytes
             if dictionaries.all[id: dictionary.id]?.content !== dictionary.content
                 || !dictionary.isIntact
@@ -226,6 +260,8 @@ extension RecordStore {
         compressor.training.recordSuccess(of: result.valueBytes, hasImproved: isNew)
         compressor.dictionaryID = (dictionaries.active[id: chosen.id] ?? .empty).id
         compressor.probedEnd = result.end
+        // A cache compresses without end, and probing all of it would double the cost.
+        compressor.trustedBytes = isEvicting ? 8 * result.valueBytes : 0
     }
 
     /// Replaces records with their compressed copies. Returns false if space ran out.

@@ -37,7 +37,9 @@ struct ValueSample {
 
     /// Returns the best of the dictionaries, or a new one of at most `newSize` bytes if that is
     /// clearly better. Returns nil if the values would shrink by less than a sixteenth.
-    func chooseDictionary(among candidates: [ValueDictionary], newSize: Int) -> ValueDictionary? {
+    func chooseDictionary(among candidates: [ValueDictionary], newSize: Int, isFast: Bool)
+        -> ValueDictionary?
+    {
         bytes.withUnsafeBytes { bytes in
             guard !bytes.looksRandom else { return nil }
             var (tests, training) = ([UnsafeRawBufferPointer](), [UnsafeRawBufferPointer]())
@@ -48,12 +50,14 @@ struct ValueSample {
             }
             var best = (dictionary: ValueDictionary.empty, share: 1.0)
             for dictionary in candidates where dictionary.isIntact {
-                let share = Self.compressedShare(of: tests, dictionary.content)
+                let share = Self.compressedShare(
+                    of: tests, BlockCompressor(dictionary.content, isFast: isFast))
                 if share < best.share { best = (dictionary, share) }
             }
             let size = min(newSize, bytes.count / 3)
             if size > 0, let trained = BlockDictionary(size: size, trainedOn: training) {
-                let share = Self.compressedShare(of: tests, trained)
+                let share = Self.compressedShare(
+                    of: tests, BlockCompressor(trained, isFast: isFast))
                 // A dictionary must pay for itself within a few times as many values.
                 let gain = Int((best.share - share) * Double(valueBytes))
                 if share < 0.9 * best.share, 8 * gain > trained.footprint {
@@ -65,9 +69,8 @@ struct ValueSample {
     }
 
     private static func compressedShare(
-        of excerpts: [UnsafeRawBufferPointer], _ dictionary: BlockDictionary
+        of excerpts: [UnsafeRawBufferPointer], _ compressor: BlockCompressor
     ) -> Double {
-        let compressor = BlockCompressor(dictionary)
         let stored = excerpts.reduce(0) {
             $0 + min($1.count, compressor.compress($1).count + RecordView.compressionHeaderSize)
         }

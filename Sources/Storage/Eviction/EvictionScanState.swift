@@ -17,11 +17,9 @@ package struct EvictionCounts: Hashable, Sendable {
 
 /// The state of the eviction scan (rule E1): S3-FIFO applied to log segments.
 ///
-/// Segments wait in two FIFO queues: `new` for recent writes, and `main` for segments that survived
-/// a scan. The oldest `new` segment is scanned next while that queue holds more than 10% of the
-/// live bytes, otherwise the oldest `main` segment. Records read since the last scan stay in place,
-/// and the segment moves to the back of `main`. The other records are evicted, and compaction
-/// reclaims their space.
+/// Segments wait in two FIFO queues: the small one for recent writes, and the main one for segments
+/// that survived a scan. Records that were read stay in place, and the segment moves to the back of
+/// the main queue. The other records are evicted, and compaction reclaims their space.
 struct EvictionScanState {
     /// The number of the segment being scanned; 0 for none. `serial` detects reuse of the number,
     /// and `position` is the scan offset.
@@ -35,20 +33,32 @@ struct EvictionScanState {
     var mode: EvictionMode
     var counts = EvictionCounts()
     var history: EvictionHistory
+    var ghosts = GhostQueue()
+    /// The bytes that clients have written to a store that was half full, as a sum that decays
+    /// within a few seconds.
+    var recentBytes = 0
+    var written = TurnoverMeter()
+    var evicted = TurnoverMeter()
+    /// The bytes still to evict for another owner.
+    var requestedBytes = 0
+    /// The bytes of the chunks that await deletion, because `volatile-s3fifo` evicted their root.
+    var orphanedBytes = 0
     /// Whether this node makes the eviction decisions for a partition, indexed by partition number.
     var isDecider = [Bool](repeating: true, count: Partition.count)
     /// Encoded `PeerEvictionNotice`s waiting to be sent to the other owners; see
     /// `takeEvictionNotices`.
     var pendingNotices: [UInt8] = []
     var notifiesOwners = false
-    /// Under `volatile-s3fifo`, the serials of the segments that hold no candidate, by number.
+    /// The serials of the segments that hold no candidate, by number.
     var skippedSegments: [Int: UInt64] = [:]
     var time = WallTime(milliseconds: 0)
 
-    /// The bytes that eviction scans per byte written. The ratio allows for scanned records that
-    /// must be skipped because another owner decides on their eviction.
+    /// The number of scans after which even the most popular record is evicted.
+    static let maxPasses = 4
+    /// The bytes that eviction scans per byte written. The urgent ratio completes `maxPasses`
+    /// between the hard threshold and the capacity.
     static let scanRatio = 8
-    static let urgentScanRatio = 32
+    static let urgentScanRatio = 64 * maxPasses
     static let batchBytes = 16 << 10
     /// The limit of `pendingNotices` in bytes. Eviction pauses while it is reached.
     static let maxNoticeBytes = 256 << 10
@@ -59,7 +69,7 @@ struct EvictionScanState {
         if configuration.evictsOnlyExpiring { mode = .paused }
         let entries = configuration.evictionHistorySize.map { $0 * Partition.count }
         history = EvictionHistory(
-            capacity: entries ?? (configuration.memoryLimit ?? 1 << 29) / 512,
+            capacity: entries ?? (configuration.memoryLimit ?? 1 << 29) / 1024,
             preallocate: configuration.evicts && !configuration.evictsOnlyExpiring)
     }
 

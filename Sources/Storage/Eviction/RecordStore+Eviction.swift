@@ -25,13 +25,87 @@ extension RecordStore {
         return configuration.evictsOrSpills ? evict(bytes, for: 0) : 0
     }
 
+    /// Whether the key is in the ghost queue, so that a larger store would still hold it.
+    package func wasRecentlyEvicted(_ hash: KeyHash) -> Bool {
+        configuration.evicts && evictor.ghosts.contains(hash)
+    }
+
+    /// The bytes by which memory use exceeds the threshold for eviction.
+    package var missingBytes: Int { max(0, lastingBytes - evictionThresholds.soft) }
+
+    /// Evicts about this many bytes soon, for another owner. Requests do not add up.
+    package mutating func makeRoom(_ bytes: Int) {
+        if isEvicting { evictor.requestedBytes = max(evictor.requestedBytes, bytes) }
+    }
+
+    /// Lets the records of a partition survive the next eviction scan.
+    package mutating func markAsRead(in partition: Partition) {
+        index.forEachSlot(in: partition) { $0.markAsRead() }
+    }
+
+    /// Ages the estimates that eviction keeps. Call about ten times per second.
+    package mutating func tickEviction() {
+        guard configuration.memoryLimit != nil else { return }
+        evictor.recentBytes = evictor.recentBytes / 32 * 31
+        evictor.written.tick(capacity: capacity)
+        evictor.evicted.tick(capacity: capacity)
+        evictor.requestedBytes = evictor.requestedBytes / 8 * 7
+        evictor.orphanedBytes = evictor.orphanedBytes / 32 * 31
+    }
+
+    /// Whether a write of `size` bytes must call `makeRoom` first.
+    @inline(__always)
+    func mayLackRoom(for size: Int) -> Bool {
+        guard let limit = configuration.memoryLimit else { return false }
+        return allocatedBytes + size > limit / 2
+    }
+
+    /// Evicts, compresses, spills and compacts for records of `size` bytes. Eviction comes first,
+    /// so that the write does not wait for compression. Nothing is evicted for what cannot fit.
+    ///
+    /// - Parameters:
+    ///   - isTransfer: Whether a move or a recovery sends the record. Its other owners hold it
+    ///     compressed, so a store that evicted first would make all of them lose keys.
+    ///   - replacedBytes: Returns the size of the records that the new ones replace, or nil if they
+    ///     are superseded.
+    @inline(never)
+    mutating func makeRoom(
+        toWrite size: Int, isTransfer: Bool, replacedBytes: (borrowing RecordStore) -> Int?
+    ) {
+        var growth = size
+        if isEvicting {
+            guard let old = replacedBytes(self) else { return }
+            growth = max(0, size - old)
+            if isTransfer {
+                compress(toFit: growth + capacity - evictionThresholds.soft)
+            } else {
+                evictor.recentBytes += size
+            }
+            if growth <= room, canHoldBesideUnevictable(size) { evictInProportion(to: growth) }
+            // The scan may have taken the records that were to be replaced.
+            if old > 0, let left = replacedBytes(self), left < old {
+                growth = size
+                if growth <= room { evictInProportion(to: growth) }
+            }
+        }
+        compress(toFit: growth)
+        if evictor.mode == .spilling { evictInProportion(to: size) }
+        guard !canAllocate(size) else { return }
+        compactUnderPressure(for: size, mayEvict: growth <= room && canHoldBesideUnevictable(size))
+    }
+
+    /// A record is allocated before its predecessor is freed.
+    private func canHoldBesideUnevictable(_ size: Int) -> Bool {
+        size <= segments.maxSegmentSize || size - 4 * segments.maxSegmentSize <= room
+    }
+
     /// Performs eviction work in proportion to the size of an incoming record.
-    mutating func evictInProportion(to size: Int) {
-        guard isAbove(evictionThresholds.soft, with: size) else {
+    private mutating func evictInProportion(to size: Int) {
+        guard needsRoom(for: size) else {
             (evictor.debt, evictor.urgentBytes) = (0, 0)
             return
         }
-        let isUrgent = isAbove(evictionThresholds.hard, with: size)
+        let isUrgent = lastingBytes + size > evictionThresholds.hard
         evictor.debt +=
             size * (isUrgent ? EvictionScanState.urgentScanRatio : EvictionScanState.scanRatio)
         guard evictor.debt >= EvictionScanState.batchBytes else { return }
@@ -40,23 +114,34 @@ extension RecordStore {
         evict(debt, for: size)
     }
 
-    private func isAbove(_ threshold: Int, with size: Int) -> Bool {
-        // Tombstones that are about to be purged should not displace further values.
-        let purged = configuration.evictsOnlyExpiring ? min(tombstoneBytes, capacity / 24) : 0
-        return usedBytes + size - purged > threshold
+    private func needsRoom(for size: Int) -> Bool {
+        lastingBytes + size > evictionThresholds.soft || evictor.requestedBytes > 0
     }
+
+    /// The bytes of the tombstones and chunks that evictions have left, and that will soon go.
+    var transientBytes: Int {
+        guard configuration.evictsOnlyExpiring, let limit = configuration.memoryLimit else {
+            return 0
+        }
+        return min(tombstoneBytes, limit / 32) + evictor.orphanedBytes
+    }
+
+    private var lastingBytes: Int { usedBytes - transientBytes }
 
     @discardableResult
     mutating func evict(_ budget: Int, for size: Int) -> Int {
         guard evictor.mode != .paused else { return 0 }
         var scanned = 0
-        while scanned < budget, isAbove(evictionThresholds.soft, with: size), evictor.canQueueNotice
-        {
-            if scanned == 0, counters.totals.expiring > 0 { expire(budget: 64, now: compactor.now) }
+        while scanned < budget, needsRoom(for: size), evictor.canQueueNotice {
+            if scanned == 0, expiryScan.idleAt != compactor.now,
+                expire(budget: 64, now: compactor.now) == 0
+            {
+                expiryScan.idleAt = compactor.now
+            }
             guard evictionVictim != 0 || chooseVictim() else { break }
-            let isUrgent = isAbove(evictionThresholds.hard, with: size)
+            let isUrgent = lastingBytes + size > evictionThresholds.hard
             guard evictor.mode == .spilling else {
-                let groupBytes = evictGroup(force: isUrgent)
+                let groupBytes = evictGroup()
                 evictor.urgentBytes = isUrgent ? evictor.urgentBytes + groupBytes : 0
                 scanned += groupBytes
                 continue
@@ -79,7 +164,8 @@ extension RecordStore {
         let isVolatile = configuration.evictsOnlyExpiring && !isSpilling
         guard !isVolatile || counters.totals.expiring > counters.totals.expiringInternalValues,
             let victim = segments.nextToEvict(
-                isSpilling: isSpilling, skipping: evictor.skippedSegments)
+                isSpilling: isSpilling, smallShare: evictor.ghosts.smallQueueShare,
+                skipping: evictor.skippedSegments)
         else { return false }
         (evictor.victim, evictor.position) = (victim, 0)
         // Stop compacting a segment that is about to be spilled to disk: the index will point at
@@ -87,78 +173,152 @@ extension RecordStore {
         if isSpilling, victim == compactor.victim { compactor.victim = 0 }
         evictor.serial = segments.states[victim].serial
         // The scan undoes this when it finds a candidate.
-        if isVolatile { evictor.skippedSegments[victim] = evictor.serial }
+        if !isSpilling { evictor.skippedSegments[victim] = evictor.serial }
         return true
     }
 
     /// Examines the next few records of the segment being scanned for eviction, and evicts the
     /// eligible ones. Returns the bytes scanned.
-    private mutating func evictGroup(force: Bool) -> Int {
+    private mutating func evictGroup() -> Int {
         let (victim, start) = (evictor.victim, evictor.position)
         var group = group(in: victim, from: start)
         evictor.position = group.end
+        var hasCandidate = false
         for number in 0..<group.count {
-            evictIfEligible(group[number].from, group[number].hash, force)
+            if examine(group[number].from, group[number].hash) { hasCandidate = true }
         }
+        if hasCandidate, !evictor.skippedSegments.isEmpty { evictor.skippedSegments[victim] = nil }
         if evictionVictim != 0, group.end >= segments.states[victim].tail {
             segments.moveToMainQueue(victim)
-            evictor.victim = 0
+            (evictor.victim, compressor.searchedAt) = (0, 0)
         }
         return group.end - start
     }
 
-    private mutating func evictIfEligible(_ from: RecordAddress, _ hash: KeyHash, _ force: Bool) {
-        guard let slot = index.slot(at: from, hash) else { return }
+    /// Evicts a record of the scanned segment, or lowers its frequency. Returns whether the record
+    /// is a candidate for eviction at all.
+    private mutating func examine(_ from: RecordAddress, _ hash: KeyHash) -> Bool {
+        guard let slot = index.slot(at: from, hash), evictor.isDecider[hash.tableNumber] else {
+            return false
+        }
         let record = segments.bases.record(from)
-        guard !configuration.evictsOnlyExpiring else {
-            let isDecider = force || evictor.isDecider[hash.tableNumber]
-            return evictIfExpiring(record, hash, slot, isDecider: isDecider)
-        }
         if record.contentType.isChunk, !record.isTombstone {
-            // A root that is rewritten all the time is never scanned. If a whole pass has not made
-            // room, such a collection is what fills the memory.
-            guard force, evictor.urgentBytes > liveBytes,
+            // A root that is rewritten all the time is never scanned. If the scan finds nothing
+            // else, such a collection is what fills the memory.
+            guard !configuration.evictsOnlyExpiring else { return false }
+            if evictor.urgentBytes > EvictionScanState.maxPasses * liveBytes,
                 let chunk = InternalKey.parseChunk(Array(record.key))
-            else { return }
-            return evictCollection(chunk.collection)
+            {
+                evictCollection(chunk.collection)
+            }
+            return true
         }
-        let isExpired = record.hasExpiry && record.expiryMilliseconds <= compactor.now.milliseconds
-        let wasRead = slot.pointee & KeyIndex.accessedBit != 0
-        slot.pointee &= ~KeyIndex.accessedBit
-        // The tombstone of a delete is never evicted: it must stay until all owners have it.
-        // Neither is a commit record or a system record, which no client could write again.
-        guard isExpired || !wasRead && !record.isTombstone && !record.contentType.isPinned,
-            force || evictor.isDecider[hash.tableNumber]
-        else { return }
+        guard policyMayTake(record) else { return false }
+        if slot.frequency == 0 || record.isExpired(at: compactor.now) {
+            evict(record, in: slot, hash)
+        } else {
+            slot.frequency = isInMainQueue(slot) ? slot.frequency / 2 : 1
+        }
+        return true
+    }
+
+    /// The tombstone of a delete is never evicted: it must stay until all owners have it. Neither
+    /// is a commit record or a system record, which no client could write again.
+    private func policyMayTake(_ record: RecordView) -> Bool {
+        if configuration.evictsOnlyExpiring {
+            return record.isExpiring && !record.contentType.isHidden
+                && !record.isExpired(at: evictor.time + .milliseconds(1))
+        }
+        return record.isExpired(at: compactor.now)
+            || !record.isTombstone && !record.contentType.isPinned
+    }
+
+    /// Evicts a record by this store's own decision, and notifies the other owners.
+    private mutating func evict(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
+        guard !configuration.evictsOnlyExpiring else {
+            return replaceByTombstone(record, in: slot, hash)
+        }
+        let isExpired = record.isExpired(at: compactor.now)
         if isExpired { evictor.counts.expired += 1 } else { evictor.counts.unread += 1 }
         evictor.queueNotice(record.key, record.version)
         let (version, collection) = (
             record.version, record.contentType.isChunked ? Key(Array(record.key)) : nil
         )
-        evictRecord(record, from, hash)
+        evictRecord(record, in: slot, hash)
         if let collection { evictChunks(of: collection, upTo: version) }
     }
 
-    mutating func evictRecord(_ record: RecordView, _ from: RecordAddress, _ hash: KeyHash) {
+    private mutating func evictRecord(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
         evictor.history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
-        remove(from, hash)
+        willEvict(record, in: slot, hash)
+        remove(slot, hash)
+    }
+
+    /// Accounts for an eviction under either policy, whichever owner has decided it.
+    private mutating func willEvict(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
+        evictor.evicted.record(record.footprint)
+        evictor.requestedBytes = max(0, evictor.requestedBytes - record.footprint)
+        guard record.isLive(at: compactor.now), !record.contentType.isChunk else { return }
+        evictor.ghosts.insert(hash, fromMain: isInMainQueue(slot), storedKeys: liveKeys)
+    }
+
+    private func isInMainQueue(_ slot: UnsafeMutablePointer<UInt64>) -> Bool {
+        segments.states[RecordAddress(slot: slot.pointee).segment].queue == .main
+    }
+
+    /// Returns whether a key that is getting a value comes from the ghost queue.
+    mutating func readmit(_ hash: KeyHash) -> Bool {
+        evictor.ghosts.readmit(hash, storedKeys: liveKeys)
+    }
+
+    /// Accounts for a new version of a key, which is appended to the small queue. A key of the main
+    /// queue or the ghost queue is marked, so that it moves on to the main queue.
+    mutating func willReplace(
+        _ stored: RecordView, in slot: UnsafeMutablePointer<UInt64>,
+        with source: RecordWriter.Source, _ hash: KeyHash
+    ) {
+        if source.kind == .value {
+            if stored.isTombstone ? readmit(hash) : isInMainQueue(slot) { slot.markAsRead() }
+        } else if stored.contentType.isChunk {
+            evictor.orphanedBytes = max(0, evictor.orphanedBytes - stored.footprint)
+        } else if source.version == stored.version.afterEviction {
+            willEvict(stored, in: slot, hash)
+            guard stored.contentType.isChunked else { return }
+            let collection = Key(Array(stored.key))
+            for name in chunkNames(of: collection) {
+                evictor.orphanedBytes +=
+                    find(InternalKey.chunk(name, of: collection))?.footprint ?? 0
+            }
+        }
     }
 
     /// Returns whether records of `size` bytes that replace `old` bytes fit under the memory limit.
-    /// Live data and indexes may use three quarters of the limit; the rest is headroom for dead
+    /// Live data and indexes may use `capacity`; the rest is headroom for dead
     /// bytes and compaction. A tombstone that is no larger than the record it replaces is always
     /// admitted.
     func admits(_ size: Int, freeing old: Int, isTombstone: Bool) -> Bool {
         guard let limit = configuration.memoryLimit else { return true }
         if isTombstone, old >= size { return true }
-        let live = liveBytes + size - old
-        // Up to a bound, tombstones awaiting a purge do not count against live data. Deletes get an
-        // extra reserve, so they still succeed for a while after other writes are rejected.
-        let reserve = min(tombstoneBytes, limit / 32) + (isTombstone ? limit / 64 : 0)
-        guard live + indexBytes <= capacity + reserve else { return false }
+        // Up to a bound, tombstones awaiting a purge do not count against live data. Deletes and
+        // writes that add nothing get an extra reserve, so they succeed in a full store.
+        let reserve =
+            min(tombstoneBytes, limit / 32) + (isTombstone || size <= old ? limit / 64 : 0)
+        return usedBytes + size - old <= capacity + reserve + evictor.orphanedBytes
+            && canAllocate(size)
+    }
+
+    /// Returns whether appending `size` bytes leaves compaction a segment below the memory limit.
+    /// The chunks of evicted collections count as free.
+    func canAllocate(_ size: Int) -> Bool {
         let mapped = segments.bytesToMap(for: size)
-        return mapped == 0
-            || allocatedBytes + mapped + segments.maxSegmentSize <= limit
+        guard mapped > 0, let limit = configuration.memoryLimit else { return true }
+        return allocatedBytes - evictor.orphanedBytes + mapped + segments.maxSegmentSize <= limit
     }
 
     /// Returns whether an ordinary write that adds this many bytes is certain to be rejected.
@@ -223,17 +383,17 @@ extension RecordStore {
     /// Whether memory use is within 1/64 of capacity. Rejected writes are not a reliable sign of a
     /// full store: the owner that applies a write last never sees it if the other owners have
     /// already rejected it, yet that owner is just as full.
-    package var isFull: Bool { usedBytes >= capacity - capacity / 64 }
+    package var isFull: Bool { lastingBytes >= capacity - capacity / 64 }
 
     /// The bytes that live records and indexes may use; `Int.max` without a memory limit.
     var capacity: Int { configuration.memoryLimit.map(Self.capacity(forLimit:)) ?? .max }
 
-    /// The memory use at which eviction starts. One owner of each partition normally decides its
-    /// evictions. Above `soft`, this node evicts where it is that owner. Above `hard`, it evicts
-    /// from any partition, because the deciding owner has fallen behind.
+    /// The memory use at which eviction starts, and at which it becomes urgent. Spilling starts
+    /// earlier: it loses nothing, and more dead space saves writes to disk.
     var evictionThresholds: (soft: Int, hard: Int) {
         guard let limit = configuration.memoryLimit else { return (.max, .max) }
-        return (capacity - limit / 16, capacity - limit / 32)
+        if evictor.mode == .spilling { return (limit / 32 * 22, limit / 32 * 23) }
+        return (capacity - limit / 32, capacity - limit / 64)
     }
 
     /// Whether fewer than four segments fit below the memory limit, in which case compaction speeds
@@ -316,6 +476,9 @@ extension RecordStore {
     ) {
         evictor.history.setOwnedPartitions(owned)
         evictor.notifiesOwners = notifiesOwners
+        if deciding.contains(where: { !evictor.isDecider[Int($0.number)] }) {
+            (evictor.skippedSegments, evictor.urgentBytes) = ([:], 0)
+        }
         for number in 0..<Partition.count { evictor.isDecider[number] = false }
         for partition in deciding { evictor.isDecider[Int(partition.number)] = true }
     }
@@ -346,7 +509,8 @@ extension RecordStore {
         } else {
             evictor.counts.byPeer += 1
         }
-        remove(RecordAddress(slot: slot.pointee), hash)
+        willEvict(stored, in: slot, hash)
+        remove(slot, hash)
         return true
     }
 
@@ -416,10 +580,12 @@ extension RecordStore {
 }
 
 extension SegmentTable {
-    /// Returns the next segment to scan for eviction: the oldest sealed one of the `new` queue if
-    /// that queue holds over 10% of the live bytes, otherwise of `main`. Falls back to the other
-    /// queue; nil if there is no candidate.
-    fileprivate func nextToEvict(isSpilling: Bool, skipping skipped: [Int: UInt64]) -> Int? {
+    /// Returns the next segment to scan for eviction: the oldest sealed one of the small queue if
+    /// that queue holds over its share of the live bytes, otherwise of the main queue. Falls back
+    /// to the other queue; nil if there is no candidate.
+    fileprivate func nextToEvict(
+        isSpilling: Bool, smallShare: Double, skipping skipped: [Int: UInt64]
+    ) -> Int? {
         var (newBytes, skippedBytes) = (0, 0)
         var oldest: (new: Int?, main: Int?)
         for number in states.indices
@@ -428,12 +594,10 @@ extension SegmentTable {
         {
             let state = states[number]
             guard skipped[number] != state.serial else {
-                skippedBytes += state.tail - state.deadBytes
+                skippedBytes += state.liveBytes
                 continue
             }
-            if state.queue == .new || state.queue == .compressed {
-                newBytes += state.tail - state.deadBytes
-            }
+            if state.isInSmallQueue { newBytes += state.liveBytes }
             guard !state.isOpen else { continue }
             if state.queue == .main {
                 if isEarlier(number, oldest.main) { oldest.main = number }
@@ -441,7 +605,8 @@ extension SegmentTable {
                 oldest.new = number
             }
         }
-        let hasTooManyNew = newBytes * 10 > usedBytes - deadBytes - skippedBytes
+        let hasTooManyNew =
+            Double(newBytes) > smallShare * Double(usedBytes - deadBytes - skippedBytes)
         return hasTooManyNew ? oldest.new ?? oldest.main : oldest.main ?? oldest.new
     }
 
@@ -468,21 +633,15 @@ extension RecordStore {
         set { evictor.time = newValue }
     }
 
-    /// Evicts a record of the scanned segment if it has an expiry and was not read recently.
-    private mutating func evictIfExpiring(
-        _ record: RecordView, _ hash: KeyHash, _ slot: UnsafeMutablePointer<UInt64>, isDecider: Bool
+    private mutating func replaceByTombstone(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
     ) {
+        guard let version = record.version.afterEviction else { return }
         let time = evictor.time + .milliseconds(1)
-        guard record.isExpiring, !record.contentType.isHidden, !record.isExpired(at: time),
-            let version = record.version.afterEviction
-        else { return }
-        let (victim, wasRead) = (evictor.victim, slot.pointee & KeyIndex.accessedBit != 0)
-        evictor.skippedSegments[victim] = nil
-        slot.pointee &= ~KeyIndex.accessedBit
         let source = RecordWriter.Source(
             key: record.key, version: version, kind: .tombstone, expiry: time, contentType: .bytes,
             partition: record.partition, value: UnsafeRawBufferPointer(start: nil, count: 0))
-        guard !wasRead, isDecider, let address = segments.append(source.size, mayUseReserve: true)
+        guard let address = segments.append(source.size, mayUseReserve: true)
         else { return }
         evictor.counts.unread += 1
         evictor.queueNotice(record.key, version, expiry: time)
@@ -529,7 +688,7 @@ extension RecordStore {
             let hash = hash(of: bytes, partition: Partition(of: key))
             guard let slot = index.slot(of: bytes, hash, segments.bases) else { return }
             let address = RecordAddress(slot: slot.pointee)
-            evictRecord(segments.bases.record(address), address, hash)
+            evictRecord(segments.bases.record(address), in: slot, hash)
         }
     }
 }
@@ -601,6 +760,8 @@ struct ExpiryScan {
     /// The lowest hash covered by the next index page to scan.
     var cursor: UInt64 = 0
     var expired: UInt64 = 0
+    /// The last time at which eviction found no expired value.
+    var idleAt: WallTime?
     /// The bytes written to the store since the last call to `expiryBudget`.
     var appended = 0
 

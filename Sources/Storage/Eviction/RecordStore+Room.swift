@@ -20,7 +20,8 @@ extension RecordStore {
     /// The part of `usedBytes` that the store can neither evict nor spill at present.
     package var unevictableBytes: Int {
         guard isEvicting else { return canSpill ? 0 : usedBytes }
-        return usedBytes - evictableMemory(onlyExpiring: configuration.evictsOnlyExpiring)
+        let evictable = evictableMemory(onlyExpiring: configuration.evictsOnlyExpiring)
+        return max(0, usedBytes - evictable - evictor.orphanedBytes)
     }
 
     /// Returns the part of `dataBytes` that a policy may evict, whether or not this store follows
@@ -35,9 +36,7 @@ extension RecordStore {
         // The removal of a corrupt record can leave the counters wrong.
         let bytes = min(counted, liveBytes)
         guard bytes > 0 else { return 0 }
-        let fixedBytes =
-            index.bytes - index.pageBytes + evictor.history.bytes
-            + dictionaries.statistics.dictionaryBytes
+        let fixedBytes = tableBytes - index.pageBytes
         return Int(Double(bytes) / Double(liveBytes) * Double(usedBytes - fixedBytes))
     }
 }

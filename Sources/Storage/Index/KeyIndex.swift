@@ -5,7 +5,7 @@ import GrepvineDistCore
 /// partition.
 ///
 /// A page is an array of cache lines with eight slots each, probed linearly from line to line. A
-/// slot holds a 16-bit fingerprint, an accessed bit and a 47-bit `RecordAddress`. A full page grows
+/// slot holds a 16-bit fingerprint, a 2-bit frequency and a `RecordAddress`. A full page grows
 /// up to `pageLines` and then splits on the next hash bit, so an insertion costs at most one page
 /// and a copy of one partition's directory, regardless of the key count. Pages are never merged; a
 /// partition's pages are rebuilt when most of its keys have been removed.
@@ -175,14 +175,27 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         bytes = Self.emptyBytes
     }
 
-    /// The slot bit that is set when the key is read, and cleared by the eviction scan (rule E1).
-    static let accessedBit: UInt64 = 1 << 47
-
-    /// Points a slot at a new record address, keeping its fingerprint and accessed bit.
+    /// Points a slot at a new record address, keeping its fingerprint and frequency.
     @inline(__always)
     static func move(_ slot: UnsafeMutablePointer<UInt64>, to address: RecordAddress) {
         slot.pointee = slot.pointee & ~RecordAddress.mask | address.bits
     }
+}
+
+extension UnsafeMutablePointer<UInt64> {
+    /// The count of recent reads in a slot of the key index, which the eviction scan lowers.
+    @inline(__always)
+    var frequency: Int {
+        get { Int(pointee >> 46 & 3) }
+        nonmutating set { pointee = pointee & ~(3 << 46) | UInt64(newValue) << 46 }
+    }
+
+    @inline(__always)
+    func countRead() { if frequency < 3 { pointee += 1 << 46 } }
+
+    /// Lets the record survive the next eviction scan.
+    @inline(__always)
+    func markAsRead() { if frequency == 0 { countRead() } }
 }
 
 extension SegmentBaseAddresses {

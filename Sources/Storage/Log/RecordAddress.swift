@@ -1,14 +1,14 @@
-/// The 47-bit location of a record in the log: a 23-bit segment number, then a 24-bit offset in
+/// The 46-bit location of a record in the log: a 22-bit segment number, then a 24-bit offset in
 /// units of eight bytes. Segment 0 does not exist, so no address is zero.
 struct RecordAddress: Hashable {
     let bits: UInt64
 
-    static let mask: UInt64 = 1 << 47 - 1
-    static let maxSegments = 1 << 23
+    static let mask: UInt64 = 1 << 46 - 1
+    static let maxSegments = 1 << 22
 
     init(segment: Int, offset: Int) { bits = UInt64(segment) << 24 | UInt64(offset >> 3) }
 
-    /// Extracts the address from a key index slot, discarding the fingerprint and accessed bit.
+    /// Extracts the address from a key index slot, discarding the fingerprint and frequency.
     @inline(__always)
     init(slot: UInt64) { bits = slot & Self.mask }
 

@@ -39,6 +39,8 @@ struct SegmentState {
     /// The index that lets searches skip most of the segment. It covers the records below the tail
     /// at build time.
     var searchIndex: SerializedSearchIndex?
+    /// The bytes of the live records that `searchIndex` covers.
+    var indexedBytes = 0
     var indexing = SegmentIndexingActivity()
     var compression = CompressionProgress()
     /// Marks the dead records. The bitmap is empty until a record dies, and snapshots share it
@@ -50,6 +52,9 @@ struct SegmentState {
     /// Whether the segment holds full records rather than the in-memory stubs of spilled ones. Only
     /// such segments are written to the write-ahead log.
     var holdsFullRecords: Bool { segment != nil && queue != .stubs }
+    var liveBytes: Int { tail - deadBytes }
+    /// Whether the segment is in S3-FIFO's small queue.
+    var isInSmallQueue: Bool { queue == .new || queue == .compressed }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
     var deadShare: Double { Double(deadBytes) / Double(max(1, tail)) }
 

@@ -39,6 +39,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private(set) var mostlyDeadCount = 0
     /// The bytes of memory used by search indexes.
     private(set) var searchIndexBytes = 0
+    /// The bytes of the live records that search indexes cover, in memory or on disk.
+    private(set) var indexedBytes = 0
     private var lastSerial: UInt64 = 0
     /// The write-ahead log; nil if the store is not persistent.
     private(set) var segmentLog: (any WriteAheadLogStorage)?
@@ -129,6 +131,11 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// returns whether it did.
     mutating func markDead(_ address: RecordAddress, _ size: Int) -> Bool {
         let number = address.segment
+        if states[number].indexedBytes > 0,
+            address.offset < states[number].searchIndex?.covered ?? 0
+        {
+            setIndexedBytes(max(0, states[number].indexedBytes - size), of: number)
+        }
         guard !states[number].isCold else { return markDeadOnDisk(address, size) }
         let wasMostlyDead = states[number].isMostlyDead
         states[number].deadBytes += size
@@ -171,6 +178,11 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         searchIndexBytes += index.footprint - (states[number].searchIndex?.footprint ?? 0)
         states[number].searchIndex = index
         states[number].segment?.memo?.clear()
+        setIndexedBytes(max(0, index.covered - states[number].deadBytes), of: number)
+    }
+
+    private mutating func setIndexedBytes(_ bytes: Int, of number: Int) {
+        indexedBytes += bytes - exchange(&states[number].indexedBytes, with: bytes)
     }
 
     mutating func removeAll() {
@@ -184,7 +196,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         cold = (0, 0)
         (count, usedBytes, deadBytes, mappedBytes) = (0, 0, 0, 0)
         (bitmapBytes, sealedBytes, sealedDeadBytes, mostlyDeadCount) = (0, 0, 0, 0)
-        searchIndexBytes = 0
+        (searchIndexBytes, indexedBytes) = (0, 0)
     }
 
     mutating func allocate(_ size: Int, from number: Int) -> RecordAddress {
@@ -220,12 +232,14 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         let previous = isPersistent && queue == .new ? extent(ofOpen: .new) : nil
         let needed = size + (previous == nil ? 0 : LogMarker.linkSize)
         let segment: MemorySegment?
+        // A snapshot may still be reading the spare.
+        if !isKnownUniquelyReferenced(&spare) { releaseSpare() }
         if isSmall {
             segment = nil
         } else if let spare, spare.capacity >= needed {
             segment = spare
-            mappedBytes -= spare.footprint
-            self.spare = nil
+            spare.memo?.clear()
+            releaseSpare()
         } else {
             let bytes = max(newSegmentSize(for: size), needed + MemorySegment.padding)
             segment = MemorySegment(bytes: bytes, usesHugePages: usesHugePages)
@@ -261,7 +275,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// Ends all appends to the memory and files in use. Returns false if the log has no space.
     mutating func sealAll() -> Bool {
         firstReusableSerial = nextSerial
-        mappedBytes -= spare.take()?.footprint ?? 0
+        releaseSpare()
         // A log's next file must name the end of this one.
         if isPersistent, openNext(for: 0, .new, true, isSmall: true) == nil { return false }
         for queue in open.indices where states[open[queue]].serial < firstReusableSerial {
@@ -346,15 +360,14 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         sealedDeadBytes -= state.deadBytes
         if state.isMostlyDead { mostlyDeadCount -= 1 }
         mappedBytes -= state.segment?.footprint ?? 0
-        if state.serial >= firstReusableSerial { retainAsSpare(&state.segment) }
+        if state.serial >= firstReusableSerial { retainAsSpare(state.segment) }
     }
 
-    /// Retains a freed segment as the spare if it is full-sized and no snapshot references it.
-    private mutating func retainAsSpare(_ segment: inout MemorySegment?) {
-        guard spare == nil, isKnownUniquelyReferenced(&segment), let segment,
+    /// Retains a freed segment as the spare if it is full-sized.
+    private mutating func retainAsSpare(_ segment: MemorySegment?) {
+        guard spare == nil, let segment,
             segment.footprint == MemorySegment.footprint(of: maxSegmentSize)
         else { return }
-        segment.memo?.clear()
         spare = segment
         spareAge = 0
         mappedBytes += segment.footprint
@@ -367,10 +380,10 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         spareAge += 1
         guard spareAge == 51 else { return }
         for state in states where state.isOpen { state.segment?.releasePages(behind: state.tail) }
-        guard let spare else { return }
-        mappedBytes -= spare.footprint
-        self.spare = nil
+        releaseSpare()
     }
+
+    mutating func releaseSpare() { mappedBytes -= spare.take()?.footprint ?? 0 }
 
     /// Returns the size of the next segment. Sizes grow with the data already stored, so that a
     /// small store uses little memory.

@@ -40,8 +40,8 @@ extension RecordStore {
         if record.isExpiring, record.isExpired(at: compactor.now) {
             return convertToTombstone(record, slot)
         }
-        let wasRead = slot.pointee & KeyIndex.accessedBit != 0
-        slot.pointee &= ~KeyIndex.accessedBit
+        let wasRead = slot.frequency > 0
+        slot.frequency = 0
         guard record.isWorthSpilling else { return move(record, slot, to: .unspillable) }
         if wasRead, !force { return move(record, slot, to: .main) }
         guard let stub = appendStub(of: record, at: from) else { return false }
