@@ -644,7 +644,7 @@ extension LocalReplica {
         // The newer record may be one that recovery brought back. It was then committed before this
         // write began, and the replica would have rejected the write had it not lost the record.
         case true?
-        where context.now.instant < partitions.recoveryWritesDeadline
+        where record.clock <= partitions.recoveredAt
             && !record.version.isReadModifyWrite:
             .supersededMayHaveHeld(newer)
         case true?: acknowledgement(of: record.version, store.hash(of: record))

@@ -11,8 +11,6 @@ package struct PartitionStates {
     private(set) var waitsForTime = false
     /// Since when a majority of the other owners has been unreachable.
     private var isolatedSince: Instant?
-    /// The latest time at which a write that this replica accepted during recovery can be resent.
-    var recoveryWritesDeadline = Instant.start
     /// The clock when a recovery last ended. An earlier version can be below a recovered record.
     var recoveredAt = HybridTimestamp(rawValue: 0)
 

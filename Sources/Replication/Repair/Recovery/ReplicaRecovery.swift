@@ -449,8 +449,6 @@ extension ReplicaRecovery {
             replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
             replica.partitions.recoveredAt = context.clock.latest
-            replica.partitions.recoveryWritesDeadline =
-                context.now.instant + context.timeouts.operation
         }
         if replica.settleWithheldRecords(in: pull.partition, &context) {
             replica.withheld.recordCopy(of: pull.partition, from: pull.peer)
