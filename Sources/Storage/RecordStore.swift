@@ -973,16 +973,16 @@ extension RecordStore {
     private static let bytesPerIndexByte = 8
 
     /// The part of the capacity that search indexes take, whether they are built or not. It depends
-    /// on the records alone, unless the indexes exceed their share by 1/64 of the capacity.
+    /// on the records alone, unless the indexes exceed their share by 1/24 of the capacity.
     func searchIndexBudget(adding added: (index: Int, covered: Int) = (0, 0)) -> Int {
         let built = segments.searchIndexBytes + added.index
         // With spilling enabled, indexes are stored in files if possible and use no memory.
         guard configuration.reservesSearchIndexes, configuration.memoryLimit != nil,
-            !configuration.spills
+            evictor.mode != .spilling
         else { return built }
         let share = (segments.indexedBytes + added.covered) / Self.bytesPerIndexByte
         return (liveBytes - counters.totals.tombstoneBytes) / Self.bytesPerIndexByte
-            + max(0, built - share - capacity / 64)
+            + max(0, built - share - capacity / 24)
     }
 
     private static let minIdleTicks = 10
@@ -1025,7 +1025,9 @@ extension RecordStore {
         guard let limit = configuration.memoryLimit, added > 0 else { return true }
         let covered = state.liveBytes - state.indexedBytes
         let growth = searchIndexBudget(adding: (added, covered)) - searchIndexBudget()
-        return growth <= max(0, capacity - usedBytes)
+        // Spilling a segment does not free its index.
+        let maxUsed = evictor.mode == .spilling ? evictionThresholds.soft : capacity
+        return growth <= max(0, maxUsed - usedBytes)
             && allocatedBytes + added + 3 * segments.maxSegmentSize <= limit
     }
 }
