@@ -171,7 +171,7 @@ struct FullStoreTests {
         #expect(cache.test.liveKeys == 501)
     }
 
-    @Test("requests for room do not add up")
+    @Test("repeated eviction requests from a peer free the memory only once")
     func requestedRoom() {
         let cache = Cache()
         cache.use(0..<2000)

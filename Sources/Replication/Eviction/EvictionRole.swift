@@ -20,7 +20,7 @@ struct EvictionRole {
     private(set) var isDeferring = false
     /// Until when clients' writes may use the store's reserve.
     private var reserveDeadline = Instant.start
-    /// The partitions in which the store decides; nil until it has been told.
+    /// The partitions in which the store decides; nil until it is configured.
     private var deciding: PartitionSet?
     /// Incoming partitions whose copy did not fit, and which must therefore shrink.
     private var overflowing = PartitionSet()

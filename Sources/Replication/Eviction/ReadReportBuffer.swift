@@ -3,7 +3,7 @@ package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The keys that clients have read through this node, until their owners are told (rule E2).
+/// Buffer of the keys that clients have read through this node, for their owners (rule E2).
 ///
 /// Only writes make an owner evict, so a report is due after a number of written bytes, and needs
 /// no timer besides the node's tick.

@@ -7,7 +7,7 @@ import GrepvineStorage
 extension Simulator {
     private static let unreadValueSize = 4 << 10
 
-    /// Turns the memory of a healthy cluster over with values that nobody reads, and reads one key
+    /// Overfills the memory of a healthy cluster with values that are never read, and reads one key
     /// after each write. That key may go only if little else can be evicted.
     func checkPopularKey(readAt level: Consistency, through machine: SimulatedMachine) {
         let key: Key = "{popular}"

@@ -19,7 +19,7 @@ struct GhostQueue {
     private static let keysPerWord = 3
     private static let shares = 0.1...0.7
     /// The number of keys by which a stored key moves the share, by the queue that has lost it. The
-    /// small queue is thus large only while nobody misses the victims of the main queue. The step
+    /// small queue is thus large only while victims of the main queue cause no misses. The step
     /// for other keys outweighs the false members among them.
     private static let steps = (small: 12.0, main: -128.0, neither: -0.4)
 

@@ -127,7 +127,7 @@ extension Setting {
             key: "value_compression", .choice(of: NodeValueCompression.self),
             to: \.node.limits.valueCompression, .limits, for: nodes,
             "When this node compresses values in memory and on disk. auto: once half of "
-                + "--max-memory is in use, beginning with values that are not being read."),
+                + "--max-memory is in use."),
         Setting(
             key: "ingest.max_body", .bytes(1...(1 << 46)), to: \.node.ingest.maxBodySize, .limits,
             for: nodes, "Maximum size of the body of POST /v1/ingest, after decompression."),
