@@ -305,8 +305,10 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     ) -> RecordAddress? {
         let (size, old) = (source.size, stored?.footprint ?? 0)
         let admission = source.admission(requested: admission, replacing: stored)
+        // The record arrives uncompressed, and later writes compress it like its predecessor.
+        let original = stored.map { $0.isStub ? old : $0.originalSize } ?? 0
         guard
-            admits(size, freeing: old, isTombstone: source.kind == .tombstone)
+            admits(size, freeing: original, isTombstone: source.kind == .tombstone)
                 || reserveAdmits(size, freeing: old, admission)
         else {
             rejectedMerges += 1

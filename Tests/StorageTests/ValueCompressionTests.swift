@@ -88,6 +88,42 @@ struct ValueCompressionTests {
         test.expectContents(records)
     }
 
+    /// Returns a store without a worker that has rejected a document, and the documents before it.
+    private func fullStore(noise: Int) -> (TestStore, count: Int) {
+        let test = TestStore.compressing(.whenScarce, limit: 1 << 20)
+        var generator = SeededGenerator(seed: 1)
+        let accepted = Record.documents(0..<4000).prefix {
+            test.merge($0.addingNoise(noise, &generator)) == .accepted
+        }
+        #expect(accepted.count < 4000 && test.store.isOutOfRoom)
+        return (test, accepted.count)
+    }
+
+    @Test(
+        "a full store accepts overwrites that do not lengthen its compressed values",
+        arguments: [400, 800])
+    func overwritesWhenFull(noise: Int) {
+        let (test, count) = fullStore(noise: noise)
+        var generator = SeededGenerator(seed: 2)
+        let records = Record.documents(0..<count, clock: 2).map {
+            $0.addingNoise(noise, &generator)
+        }
+        test.write(records)
+        test.expectContents(records)
+    }
+
+    @Test("overwrites with values that do not shrink stop below the memory limit")
+    func incompressibleOverwrites() {
+        let (test, count) = fullStore(noise: 400)
+        var generator = SeededGenerator(seed: 2)
+        let accepted = Record.documents(0..<count, clock: 2).count {
+            let random = Record(key: $0.key, version: $0.version, value: [])
+            return test.merge(random.addingNoise(1376, &generator)) == .accepted
+        }
+        #expect(accepted < count / 4)
+        #expect(test.statistics.allocatedBytes <= 1 << 20)
+    }
+
     @Test("random values stay as they are, and fill the store as they do without compression")
     func randomValues() {
         var generator = SeededGenerator(seed: 1)

@@ -306,9 +306,10 @@ extension RecordStore {
         guard let limit = configuration.memoryLimit else { return true }
         if isTombstone, old >= size { return true }
         // Up to a bound, tombstones awaiting a purge do not count against live data. Deletes and
-        // writes that add nothing get an extra reserve, so they succeed in a full store.
+        // writes that add nothing get an extra reserve, so they succeed in a full store. It holds
+        // two segments, because overwrites stay uncompressed until their segment is sealed.
         let reserve =
-            min(tombstoneBytes, limit / 32) + (isTombstone || size <= old ? limit / 64 : 0)
+            min(tombstoneBytes, limit / 32) + (isTombstone || size <= old ? limit / 32 : 0)
         return usedBytes + size - old <= capacity + reserve + evictor.orphanedBytes
             && canAllocate(size)
     }
