@@ -64,6 +64,16 @@ struct FullStoreTests {
         #expect(cache.use(0..<1000) == 0)
     }
 
+    @Test("a write that needs several scans evicts the values that were read least")
+    func urgentScan() {
+        let cache = Cache()
+        cache.use(0..<100)
+        for _ in 0..<3 { cache.use(0..<100) }
+        for _ in 0..<2 { cache.use(100..<2400) }
+        #expect(cache.write(5000, length: 1 << 20))
+        #expect(cache.test.statistics.evictions.unread > 100 && cache.use(0..<100) == 0)
+    }
+
     @Test("the ghost queue has the last evictions, and forgets earlier ones")
     func ghosts() {
         let store = TestStore()

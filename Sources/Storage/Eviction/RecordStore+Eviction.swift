@@ -141,7 +141,7 @@ extension RecordStore {
             guard evictionVictim != 0 || chooseVictim() else { break }
             let isUrgent = lastingBytes + size > evictionThresholds.hard
             guard evictor.mode == .spilling else {
-                let groupBytes = evictGroup()
+                let groupBytes = evictGroup(isUrgent: isUrgent)
                 evictor.urgentBytes = isUrgent ? evictor.urgentBytes + groupBytes : 0
                 scanned += groupBytes
                 continue
@@ -179,13 +179,14 @@ extension RecordStore {
 
     /// Examines the next few records of the segment being scanned for eviction, and evicts the
     /// eligible ones. Returns the bytes scanned.
-    private mutating func evictGroup() -> Int {
+    private mutating func evictGroup(isUrgent: Bool) -> Int {
         let (victim, start) = (evictor.victim, evictor.position)
         var group = group(in: victim, from: start)
         evictor.position = group.end
         var hasCandidate = false
         for number in 0..<group.count {
-            if examine(group[number].from, group[number].hash) { hasCandidate = true }
+            let (from, hash) = group[number]
+            if examine(from, hash, isUrgent: isUrgent) { hasCandidate = true }
         }
         if hasCandidate, !evictor.skippedSegments.isEmpty { evictor.skippedSegments[victim] = nil }
         if evictionVictim != 0, group.end >= segments.states[victim].tail {
@@ -197,7 +198,7 @@ extension RecordStore {
 
     /// Evicts a record of the scanned segment, or lowers its frequency. Returns whether the record
     /// is a candidate for eviction at all.
-    private mutating func examine(_ from: RecordAddress, _ hash: KeyHash) -> Bool {
+    private mutating func examine(_ from: RecordAddress, _ hash: KeyHash, isUrgent: Bool) -> Bool {
         guard let slot = index.slot(at: from, hash), evictor.isDecider[hash.tableNumber] else {
             return false
         }
@@ -216,8 +217,11 @@ extension RecordStore {
         guard policyMayTake(record) else { return false }
         if slot.frequency == 0 || record.isExpired(at: compactor.now) {
             evict(record, in: slot, hash)
-        } else {
-            slot.frequency = isInMainQueue(slot) ? slot.frequency / 2 : 1
+        } else if isInMainQueue(slot) {
+            slot.frequency /= 2
+        } else if !isUrgent {
+            // An urgent scan can reach the record again before any read, so it keeps the count.
+            slot.frequency = 1
         }
         return true
     }
