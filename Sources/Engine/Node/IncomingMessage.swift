@@ -378,6 +378,7 @@ struct IncomingMessage {
             node.recovery.startForOldCopy(seenBy: sender, &node.context, &node.replica)
         }
         if node.context.topology == nil { node.seekTopology() }
+        node.replica.resumeEviction(node.context)
     }
 
     private func deliverJournalProbe(to node: inout Node) throws(Malformed) {

@@ -72,15 +72,16 @@ struct EvictionRole {
             catchUp?.deadline = now
         }
         if isDeferring != shouldDefer(context) { configure(&store, context) }
-        let isEvictable = record.expiry != nil || !store.configuration.evictsOnlyExpiring
-        return isNew && isEvictable && now < reserveDeadline && store.evictionMode == .evicting
+        return isNew && now < reserveDeadline && store.isEvicting && record.size <= store.room
             ? .repair : .ordinary
     }
 
     private mutating func configure(_ store: inout RecordStore, _ context: borrowing NodeContext) {
         isDeferring = shouldDefer(context)
         guard context.evicts, let topology = context.topology else { return }
-        if isDeferring { reserveDeadline = context.now.instant + Self.gracePeriod }
+        if isDeferring || !store.isEvicting {
+            reserveDeadline = context.now.instant + Self.gracePeriod
+        }
         let owned = topology.partitions(ownedBy: context.id)
         let partitions = isDeferring ? [] : owned + overflowing.elements
         for partition in partitions where deciding?.contains(partition) == false {

@@ -362,6 +362,15 @@ extension LocalReplica {
         maintenance.beginCycle(&store, context)
     }
 
+    /// Lets a starting node evict as soon as the members' reports allow it. The node may be full,
+    /// and ready before its next tick.
+    package mutating func resumeEviction(_ context: borrowing NodeContext) {
+        guard store.evictionMode == .paused, context.evicts,
+            SettingsComparison(context)?.allowsEviction == true
+        else { return }
+        beginMaintenance(context)
+    }
+
     package mutating func continueMaintenance(_ context: borrowing NodeContext) {
         maintenance.runSlice(&store, context)
     }

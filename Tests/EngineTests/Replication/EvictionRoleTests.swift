@@ -84,6 +84,20 @@ struct EvictionRoleTests {
         #expect(deferring(in: cluster) == [false, false, false])
     }
 
+    @Test("a node that is full of stale values accepts keys without an expiry (E2)", .long)
+    func staleValues() {
+        let cluster = makeCluster(.volatileS3fifo)
+        for number in 0..<1000 {
+            cluster.isolated = number < 500 ? [] : [1]
+            _ = cluster.call([["SET", "k\(number)", Self.value, "EX", "1000"]])
+        }
+        cluster.isolated = []
+        recordAbsence(of: cluster.nodes[1])
+        for number in 0..<60 { _ = cluster.call([["SET", "lasting\(number)", Self.value]]) }
+        #expect(cluster.nodes[1].metrics.overloaded == 0)
+        #expect(cluster.value(of: "lasting59", at: 1) == Self.value)
+    }
+
     @Test("no node defers if all were absent (E2)")
     func allAbsent() {
         let cluster = makeCluster()
