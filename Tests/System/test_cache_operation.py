@@ -1,4 +1,4 @@
-"""Turning on eviction, and judging the size of a full cache."""
+"""Turning on eviction, judging the size of a full cache, and its restart after a crash."""
 
 import json
 import os
@@ -75,3 +75,41 @@ def test_status_tells_evicted_keys_from_unknown_ones(new_cluster):
     assert share == pytest.approx(status["evicted_miss_ratio"] / 2, abs=0.1)
     assert float(info[b"recent_evicted_miss_ratio"]) == pytest.approx(share, abs=0.001)
     assert "recently evicted: " in nodes[3].run("status")[1]
+
+
+def test_a_crash_restores_no_evicted_value(new_cluster):
+    [node] = new_cluster("--max-memory", "16m", "--eviction", "s3fifo", persistent=True).start(1)
+    assert fill(node) is None
+    lookups = [("EXISTS", f"k{n}") for n in range(COUNT)]
+    with Connection(node.resp) as client:
+        before = client.pipeline(lookups)
+    node.kill()
+    node.start()
+    wait_until("the node is ready", node.is_ready)
+    with Connection(node.resp) as client:
+        after = client.pipeline(lookups)
+    assert 0 < sum(before) < COUNT
+    assert [n for n in range(COUNT) if after[n] > before[n]] == []
+
+
+@pytest.mark.parametrize("size, crashed", [(1, 1), (3, 1), (3, 3)])
+def test_popular_keys_survive_a_crash(new_cluster, size, crashed):
+    cluster = new_cluster("--max-memory", "16m", "--eviction", "s3fifo", persistent=True)
+    nodes = cluster.start(size)
+    reads = [("GET", f"popular{n}") for n in range(100)]
+    with Connection(nodes[0].resp) as client:
+        client.pipeline([("SET", key, os.urandom(4000)) for _, key in reads])
+        for batch in range(60):
+            assert None not in client.pipeline(reads)
+            client.pipeline([("SET", f"k{batch}-{n}", os.urandom(8000)) for n in range(50)])
+    for node in nodes[-crashed:]:
+        node.kill()
+    for node in nodes[-crashed:]:
+        node.start()
+    wait_until("all are ready", lambda: all(node.is_ready() for node in nodes))
+    with Connection(nodes[-1].resp) as client:
+        assert client.pipeline(reads).count(None) == 0
+        assert set(client.pipeline([("SET", f"new{n}", os.urandom(8000)) for n in range(20)])) \
+            == {b"OK"}
+        wait_until("all values are in memory", lambda: not nodes[-1].metrics()["disk_value_bytes"])
+        assert client.pipeline(reads).count(None) == 0

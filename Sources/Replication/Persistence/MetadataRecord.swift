@@ -20,6 +20,8 @@ enum MetadataRecord: Hashable {
     case evictions
     /// Replaces `evictions` under `volatile-s3fifo`: no later version is in the eviction history.
     case evictionsUpTo(HybridTimestamp)
+    /// The records of these `PeerEvictionNotice`s were evicted. A checkpoint lists them as dead.
+    case evictedRecords([UInt8])
     /// The highest timestamp seen. Timestamps can remain ahead of the wall clock after the
     /// cluster's clocks ran fast for a while (rule V3).
     case clock(HybridTimestamp)
@@ -67,6 +69,9 @@ enum MetadataRecord: Hashable {
         case .evictionsUpTo(let clock):
             bytes.write(9 as UInt8)
             bytes.write(clock.rawValue)
+        case .evictedRecords(let notices):
+            bytes.write(13 as UInt8)
+            bytes.write(raw: notices)
         case .clock(let clock):
             bytes.write(5 as UInt8)
             bytes.write(clock.rawValue)
@@ -133,6 +138,7 @@ enum MetadataRecord: Hashable {
                 return nil
             }
             self = bytes[0] == 11 ? .released(ballot, key) : .fulfilled(ballot, key)
+        case 13: self = .evictedRecords(Array(bytes.dropFirst()))
         default: return nil
         }
     }

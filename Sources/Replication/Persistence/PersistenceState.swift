@@ -69,17 +69,18 @@ extension PersistenceState {
         metadataSequence = max(
             checkpoint?.metadataSequence ?? 0, loaded.metadataRecords.map(\.number).max() ?? 0)
         metadataSequence = min(metadataSequence, 1 << 63)  // Leaves room for increments.
-        // After a crash that lost writes, metadata newer than the checkpoint may depend on records
-        // that never reached the disk.
-        let later =
-            persisted.isIntact
-            ? loaded.metadataRecords.filter { $0.number > checkpoint?.metadataSequence ?? 0 } : []
-        let records =
-            (checkpoint?.metadataRecords ?? [])
-            + later.sorted { $0.number < $1.number }.map(\.bytes)
-        for record in records.compactMap(MetadataRecord.init(decoding:)) {
-            restore(record, &store, &horizons, &promises, &context)
+        var records = (checkpoint?.metadataRecords ?? []).compactMap(MetadataRecord.init(decoding:))
+        let later = loaded.metadataRecords.filter { $0.number > checkpoint?.metadataSequence ?? 0 }
+        for (_, bytes) in later.sorted(by: { $0.number < $1.number }) {
+            // After a crash that lost writes, metadata newer than the checkpoint may depend on
+            // records that never reached the disk. An eviction depends on none.
+            switch MetadataRecord(decoding: bytes) {
+            case .evictedRecords(let notices)?: records.append(.evictedRecords(notices))
+            case let record? where persisted.isIntact: records.append(record)
+            default: break
+            }
         }
+        for record in records { restore(record, &store, &horizons, &promises, &context) }
         if loggedEvictions == .evictions { store.raiseEvictionFloors(upTo: loaded.latest) }
         if case .evictionsUpTo(let end)? = loggedEvictions { store.raiseEvictionFloors(upTo: end) }
         if isIntact { context.progress.trustLog() }
@@ -93,6 +94,7 @@ extension PersistenceState {
         }
         // The memory limit may be lower than in the previous boot. The time is not known yet, so
         // nothing is treated as expired.
+        store.reclaimSpilledValues()
         _ = store.evict(budget: .max, now: WallTime(milliseconds: .min))
         // The stored timestamps were valid when accepted, however far ahead of the clock they are
         // now.
@@ -156,9 +158,9 @@ extension PersistenceState {
             withheld.insert(root, isReceived: false)
             context.clock.advance(root.version.clock)
         case .evictions, .evictionsUpTo: loggedEvictions = record
+        case .evictedRecords(let notices): store.restoreEvictions(notices)
         }
     }
-
 }
 
 // The log.
@@ -171,7 +173,8 @@ extension PersistenceState {
         return store.persist(metadata: record.encoded, number: metadataSequence)
     }
 
-    func hasUnloggedEvictions(_ store: borrowing RecordStore) -> Bool {
+    /// Whether the log lacks the current `evictions` or `evictionsUpTo`.
+    func lacksEvictionMarker(_ store: borrowing RecordStore) -> Bool {
         guard store.hasEvicted else { return false }
         return loggedEvictions != Self.evictions(of: store)
     }
@@ -180,16 +183,20 @@ extension PersistenceState {
         store.configuration.evictsOnlyExpiring ? .evictionsUpTo(store.evictedUpTo) : .evictions
     }
 
-    /// Appends to the write-ahead log a marker that values have been evicted (once), and the purge
-    /// horizons that have changed.
+    /// Appends to the write-ahead log a marker that values have been evicted (once), the evicted
+    /// records, and the purge horizons that have changed.
     mutating func appendChanges(of horizons: inout PurgeHorizonTable, to store: inout RecordStore) {
-        if hasUnloggedEvictions(store) {
+        if lacksEvictionMarker(store) {
             let record = Self.evictions(of: store)
             if append(record, to: &store) {
                 // After a power failure only the checkpoint's record counts.
                 if loggedEvictions != nil { _ = requestCheckpoint() }
                 loggedEvictions = record
             }
+        }
+        for notices in store.takeUnloggedEvictions()
+        where !append(.evictedRecords(notices), to: &store) {
+            _ = requestCheckpoint()
         }
         guard !horizons.unpersisted.isEmpty else { return }
         let changed = horizons.unpersisted.filter { resets[$0] == nil }

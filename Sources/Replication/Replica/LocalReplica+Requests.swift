@@ -485,8 +485,8 @@ extension LocalReplica {
 
     /// Whether `drainLog` has anything to write.
     package var hasUnpersisted: Bool {
-        store.hasUnpersisted || !horizons.unpersisted.isEmpty
-            || persistence.hasUnloggedEvictions(store)
+        store.hasUnpersisted || !horizons.unpersisted.isEmpty || store.hasUnloggedEvictions
+            || persistence.lacksEvictionMarker(store)
     }
 
     /// Whether a checkpoint is worth writing: it would allow log files to be deleted, or the

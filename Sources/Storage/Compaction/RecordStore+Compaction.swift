@@ -12,6 +12,8 @@ struct CompactionState {
     var debt = 0
     /// The offset up to which the on-disk segment being compacted is known to be in the page cache.
     var readUpTo = 0
+    /// Whether all segments on disk are compacted, which returns their values to memory.
+    var loadsColdSegments = false
     var copiedBytes: UInt64 = 0
     /// The bytes written or removed in the last few seconds, as a sum that decays.
     var recentBytes = 0
@@ -132,16 +134,19 @@ extension RecordStore {
     }
 
     private var needsColdCompaction: Bool {
-        segments.cold.dead * 5 > segments.cold.bytes && !isNearLimit
+        guard hasColdValues else { return false }
+        if compactor.loadsColdSegments { return usedBytes <= evictionThresholds.hard }
+        return segments.cold.dead * 5 > segments.cold.bytes && !isNearLimit
     }
 
     /// Returns the sealed segment with the highest share of dead bytes, on disk if `isCold` and
     /// otherwise in memory. Skips the segments that are being scanned for eviction or compression.
     private func bestCompactionVictim(isCold: Bool) -> Int? {
         let (states, busy) = (segments.states, [evictionVictim, compressionVictim])
+        let minDeadBytes = isCold && compactor.loadsColdSegments ? 0 : 1
         return states.indices.filter {
-            !states[$0].isOpen && states[$0].deadBytes > 0 && states[$0].isCold == isCold
-                && !busy.contains($0)
+            !states[$0].isOpen && states[$0].deadBytes >= minDeadBytes
+                && states[$0].isCold == isCold && !busy.contains($0)
         }.max { states[$0].deadShare < states[$1].deadShare }
     }
 

@@ -49,6 +49,8 @@ struct EvictionScanState {
     /// `takeEvictionNotices`.
     var pendingNotices: [UInt8] = []
     var notifiesOwners = false
+    /// Batches of notices that wait to be logged; see `takeUnloggedEvictions`.
+    var unloggedNotices: [[UInt8]] = []
     /// The serials of the segments that hold no candidate, by number.
     var skippedSegments: [Int: UInt64] = [:]
     var time = WallTime(milliseconds: 0)
@@ -62,6 +64,8 @@ struct EvictionScanState {
     static let batchBytes = 16 << 10
     /// The limit of `pendingNotices` in bytes. Eviction pauses while it is reached.
     static let maxNoticeBytes = 256 << 10
+    /// The size at which a batch for the log ends, so that it needs no file of its own.
+    private static let logBatchBytes = 2 << 10
 
     init(_ configuration: StoreConfiguration) {
         mode = configuration.spills ? .spilling : .evicting
@@ -80,6 +84,11 @@ struct EvictionScanState {
     ) {
         guard notifiesOwners else { return }
         PeerEvictionNotice.append(key, version, expiry: expiry, to: &pendingNotices)
+    }
+
+    mutating func queueForLog(_ key: UnsafeRawBufferPointer, _ version: Version) {
+        if unloggedNotices.last?.count ?? .max >= Self.logBatchBytes { unloggedNotices.append([]) }
+        PeerEvictionNotice.append(key, version, to: &unloggedNotices[unloggedNotices.count - 1])
     }
 }
 

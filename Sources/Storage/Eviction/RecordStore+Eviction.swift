@@ -258,6 +258,13 @@ extension RecordStore {
         _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
     ) {
         evictor.history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
+        removeEvicted(record, in: slot, hash)
+    }
+
+    private mutating func removeEvicted(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
+        if segments.isPersistent { evictor.queueForLog(record.key, record.version) }
         willEvict(record, in: slot, hash)
         remove(slot, hash)
     }
@@ -497,6 +504,28 @@ extension RecordStore {
 
     package var hasEvictionNotices: Bool { !evictor.pendingNotices.isEmpty }
 
+    /// Returns the records that a persistent store has evicted since the last call, in batches of
+    /// `PeerEvictionNotice`s. They remain in their files, so a crash would otherwise restore them.
+    package mutating func takeUnloggedEvictions() -> [[UInt8]] {
+        exchange(&evictor.unloggedNotices, with: [])
+    }
+
+    package var hasUnloggedEvictions: Bool { !evictor.unloggedNotices.isEmpty }
+
+    /// Repeats the evictions of one such batch after a restart, without counting them.
+    package mutating func restoreEvictions(_ batch: [UInt8]) {
+        let counts = evictor.counts
+        defer { evictor.counts = counts }
+        batch.withUnsafeBytes { bytes in
+            var remaining = bytes
+            while let (key, version, _, size) = PeerEvictionNotice.first(of: remaining) {
+                let hash = hash(of: key, partition: Slot(of: key.bytes).partition)
+                _ = evictRecord(of: key, hash, upTo: version)
+                remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
+            }
+        }
+    }
+
     /// Applies another owner's eviction of `version`, so that no owner keeps that version or an
     /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
     /// removed.
@@ -514,8 +543,7 @@ extension RecordStore {
         } else {
             evictor.counts.byPeer += 1
         }
-        willEvict(stored, in: slot, hash)
-        remove(slot, hash)
+        removeEvicted(stored, in: slot, hash)
         return true
     }
 
@@ -718,7 +746,7 @@ extension RecordStore {
             evicts != configuration.evicts || onlyExpiring != configuration.evictsOnlyExpiring
         else { return }
         configuration.evictsOnlyExpiring = onlyExpiring
-        evictor.skippedSegments = [:]
+        (evictor.skippedSegments, compactor.loadsColdSegments) = ([:], false)
         (configuration.evicts, configuration.spills) = (evicts, !evicts && segmentLog != nil)
         if evicts, !onlyExpiring { evictor.history.allocate() }
         // A partly spilled segment must be finished, which `setEvictionMode` does.
@@ -726,9 +754,8 @@ extension RecordStore {
         (evictor.mode, evictor.victim) = (configuration.spills ? .spilling : .paused, 0)
     }
 
-    /// Changes the mode of a store that is configured to evict. Values that were spilled in the
-    /// meantime are evicted when eviction resumes. The mode stays unchanged while a partly spilled
-    /// segment cannot be finished, so call this periodically.
+    /// Changes the mode of a store that is configured to evict. The mode stays unchanged while a
+    /// partly spilled segment cannot be finished, so call this periodically.
     package mutating func setEvictionMode(_ mode: EvictionMode) {
         guard configuration.evicts, mode != evictor.mode else { return }
         precondition(mode != .spilling || segmentLog != nil, "spilling requires a log")
@@ -737,11 +764,22 @@ extension RecordStore {
         }
         (evictor.mode, evictor.victim) = (mode, 0)
         evictor.skippedSegments = [:]
-        guard mode == .evicting, hasColdValues, !configuration.evictsOnlyExpiring else { return }
+        reclaimSpilledValues()
+    }
+
+    /// Under `s3fifo`, lets compaction load the values that are only on disk, because the eviction
+    /// scan never visits them. If the data exceeds the memory limit, they are evicted instead.
+    package mutating func reclaimSpilledValues() {
+        compactor.loadsColdSegments = false
+        guard isEvicting, hasColdValues, !configuration.evictsOnlyExpiring,
+            let limit = configuration.memoryLimit
+        else { return }
+        let stubBytes = segments.states.reduce(0) { $0 + ($1.queue == .stubs ? $1.liveBytes : 0) }
+        compactor.loadsColdSegments = dataBytes - stubBytes <= limit
+        guard !compactor.loadsColdSegments else { return }
         for partition in Partition.all { evictSpilledValues(in: partition) }
     }
 
-    /// Evicts the values that are only on disk, which the eviction scan never visits.
     private mutating func evictSpilledValues(in partition: Partition) {
         var spilled: [(key: [UInt8], version: Version)] = []
         index.forEachSlot(in: partition) { slot in

@@ -237,10 +237,6 @@ extension RecordStore {
         var outcome = SegmentRestoreResult()
         outcome.corrupt = persisted.corrupt
         outcome.tornBytes = persisted.tornBytes
-        guard !persisted.isCold || evictor.mode != .evicting else {
-            evictSegment(persisted, dead, &outcome)
-            return outcome
-        }
         let isPatched = persisted.corrupt.allSatisfy { padCorruptRange($0, of: persisted) }
         guard isPatched, persisted.tail > 0, let number = segments.adopt(persisted) else {
             // The segment cannot be used in place, so copy its valid records to new segments.
@@ -275,24 +271,6 @@ extension RecordStore {
         }
         adopt(&found, of: persisted, number)
         return outcome
-    }
-
-    /// Evicts the values of a segment that was left on disk at startup, because this store has no
-    /// memory for them and spilling is off. Tombstones are retained.
-    private mutating func evictSegment(
-        _ persisted: PersistedSegment, _ dead: DeadRecordBitmap,
-        _ outcome: inout SegmentRestoreResult
-    ) {
-        for record in persisted.records where !dead.contains(persisted.offset(of: record)) {
-            guard outcome.add(record) else { continue }
-            let hash = index.hash(of: record)
-            if record.isTombstone {
-                _ = merge(record, hash: hash, isCopy: true)
-            } else {
-                _ = evictRecord(of: record.key, hash, upTo: record.version)
-            }
-        }
-        segments.discard(persisted.serial)
     }
 
     /// Overwrites a corrupt range with one padding record, so that a sequential scan reaches the
