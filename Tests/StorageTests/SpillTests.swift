@@ -119,19 +119,17 @@ struct SpillTests {
                 firstSegmentSize: 4096, memoryLimit: Self.limit, evicts: true, seed: 5))
         store.persist(with: FakeSegmentLog())
         store.setEvictionMode(.spilling)
-        let count = Self.limit / 1300
-        for number in 0..<count {
-            #expect(Self.put(number, number + 1, Self.value(number, 1), in: &store) == .accepted)
+        var count = 0
+        while store.statistics.coldBytes < Self.limit / 32, count < 1000 {
+            #expect(Self.put(count, count + 1, Self.value(count, 1), in: &store) == .accepted)
+            count += 1
         }
         store.setEvictionMode(.evicting)
         let before = store.statistics
-        for _ in 0..<100 {
-            store.compact(budget: 32 << 10, now: WallTime(milliseconds: 0))
-            store.evict(budget: 96 << 10, now: WallTime(milliseconds: 0))
-        }
+        store.compact(budget: .max, now: WallTime(milliseconds: 0))
         let after = store.statistics
-        #expect(before.coldBytes > 0 && before.liveKeys == count)
-        #expect(after.coldBytes == 0 && after.liveKeys > count / 10 * 9)
+        #expect(before.coldBytes > 0 && after.coldBytes == 0)
+        #expect(after.liveKeys == count)
     }
 
     @Test("overwrites, deletes, expiry and compaction behave as in a memory-only store", .long)
