@@ -71,6 +71,8 @@ partition_move() {
     check holds REPLICAS=3 REMOVALS=1 MOVES=0 CRASHES=1
     check holds REPLICAS=4 REMOVALS=2 MOVES=0
     check holds REPLICAS=5 REMOVALS=2 MOVES=0
+    check holds REPLICAS=3 REMOVALS=1 DISPOSABLE
+    check holds REPLICAS=3 REMOVALS=2 MOVES=0 CRASHES=1 DISPOSABLE
 
     echo "Variants without one rule, which must fail:"
     check fails REPLICAS=3 NO_EPOCH_CHECK
@@ -82,6 +84,8 @@ partition_move() {
     check fails REPLICAS=5 REMOVALS=1 MOVES=0 MAJORITY_AFTER_REMOVAL
     check fails REPLICAS=3 REMOVALS=2 MOVES=0 FORGET_REMOVALS
     check fails REPLICAS=3 REMOVALS=1 MOVES=0 CRASHES=1 COUNT_RECOVERING_OWNERS
+    check fails REPLICAS=3 REMOVALS=1 MOVES=0 DISPOSABLE KEEP_AFTER_RESET
+    check fails REPLICAS=3 REMOVALS=1 MOVES=0 DISPOSABLE NO_LEASE
 }
 
 case "${1:-}" in

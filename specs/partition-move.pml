@@ -9,6 +9,9 @@
  * A removal drops any number of owners in one epoch. They may still be running, and then serve
  * requests until they learn of that epoch.
  *
+ * With DISPOSABLE, a removal may also take the only owners of a write. The partition is then reset:
+ * its remaining owners drop their records, and the leases of the removed ones have expired.
+ *
  * Each step of a coordinator delivers one request to one replica. Steps interleave freely and none
  * has to happen, which covers delayed and lost messages, pauses, and restarts with an intact disk.
  * specs/README.md lists the properties, the variants that must fail, and what is left out.
@@ -51,6 +54,9 @@ bool isJoint[EPOCHS];
 byte staleOwners[EPOCHS];
 byte spare = REPLICAS;
 byte moves, removals;
+/* The epoch of the latest reset (0 if there was none), and the nodes without a lease. */
+byte resetAt;
+byte expired;
 
 #define IS_JOINT(e) isJoint[e]
 #define IS_OLD_OWNER(n, e) HAS(owners[e], n)
@@ -60,6 +66,8 @@ byte moves, removals;
 /* The replicas. Coordinator c writes version c, and version 0 is the initial record. */
 byte adopted[NODES];
 byte stored[NODES];
+/* The replicas on which version 0 stands for a miss, and not for the initial record. */
+byte emptied;
 byte promises[NODES];
 /* The promises that an old owner made before it adopted the joint epoch. */
 byte oldPromises[NODES];
@@ -80,6 +88,7 @@ byte inFlightSinceCrash;
 /* History, used only by the assertions. */
 byte acknowledged;
 bool missedFirstWrite;
+byte firstWriteEpoch;
 
 /* The rules of the protocol. Each has a variant without it, which must fail. */
 
@@ -142,7 +151,19 @@ bool missedFirstWrite;
 #define EPOCH_AFTER_CRASH epoch
 #endif
 
-#define VOTES(n, e) (IS_OWNER(n, e) && n != recovering && ACCEPTS_EPOCH(n, e))
+#ifdef KEEP_AFTER_RESET
+#define DROPS_IN(e) false
+#else
+#define DROPS_IN(e) ((e) == resetAt)
+#endif
+
+#ifdef NO_LEASE
+#define HAS_LEASE(n) true
+#else
+#define HAS_LEASE(n) (!HAS(expired, n))
+#endif
+
+#define VOTES(n, e) (IS_OWNER(n, e) && n != recovering && HAS_LEASE(n) && ACCEPTS_EPOCH(n, e))
 
 /* Expands to one option of a loop for each node. */
 #define OPTION(step, n) :: d_step { n < NODES && step(n) }
@@ -176,7 +197,8 @@ inline adopt(n, newEpoch) {
         adopted[n]++;
         oldPromises[n] = (IS_JOINT(adopted[n]) -> promises[n] : 0);
         if
-        :: !IS_OWNER(n, adopted[n]) -> erase(n)
+        :: DROPS_IN(adopted[n]) -> erase(n); emptied = emptied | BIT(n)
+        :: !DROPS_IN(adopted[n]) && !IS_OWNER(n, adopted[n]) -> erase(n)
         :: else
         fi
     :: else -> break
@@ -204,6 +226,8 @@ inline write(n) {
     replies = replies | BIT(n)
 }
 
+/* Whether a reset has given up the first write, and the replicas report a miss. */
+#define IS_GIVEN_UP (firstWriteEpoch < resetAt && routedBy >= resetAt && (replies & ~emptied) == 0)
 #define HAS_QUORUM (COUNT(replies) == QUORUM(routedBy))
 #define NEEDS_REPLY(n) (!HAS_QUORUM && !HAS(replies, n) && VOTES(n, routedBy))
 
@@ -229,7 +253,7 @@ proctype coordinator(byte version) {
     :: d_step {
         !isWriting && HAS_QUORUM ->
         /* Property 1: a read sees the writes that were acknowledged before it started. */
-        assert(!mustSeeFirstWrite || newest == 1);
+        assert(!mustSeeFirstWrite || newest == 1 || IS_GIVEN_UP);
         missedFirstWrite = missedFirstWrite || (version == 2 && newest == 0);
         isWriting = true;
         replies = 0;
@@ -239,8 +263,11 @@ proctype coordinator(byte version) {
     :: atomic {
         isWriting && HAS_QUORUM ->
         acknowledged = acknowledged | BIT(version);
+#ifdef DISPOSABLE
+        firstWriteEpoch = (version == 1 -> routedBy : firstWriteEpoch);
+#endif
         /* Property 2: no write lies between the read and the write of a compare-and-set. */
-        assert(!(missedFirstWrite && HAS(acknowledged, 1) && HAS(acknowledged, 2)));
+        assert(!(missedFirstWrite && HAS(acknowledged, 1) && HAS(acknowledged, 2)) || resetAt > 0);
         break
     }
     /* A retry in a later epoch keeps the version and counts the replies afresh. */
@@ -317,6 +344,16 @@ inline remove(n) {
     nextEpoch(ABOVE(n), STALE_AFTER_REMOVAL(ABOVE(n)))
 }
 
+#define RESET(n) \
+    removals < REMOVALS && resetAt == 0 && IS_OLD_OWNER(n, epoch) && ABOVE(n) != 0 && \
+    INTACT(ABOVE(n)) <= staleOwners[epoch] -> reset(n)
+inline reset(n) {
+    removals++;
+    expired = owners[epoch] & ~ABOVE(n);
+    nextEpoch(ABOVE(n), 0);
+    resetAt = epoch
+}
+
 #define MAY_MOVE (!IS_JOINT(epoch) && moves < MOVES)
 
 /* Advances the register, and lets the receivers catch up. */
@@ -331,6 +368,9 @@ proctype mover() {
     /* An abort. */
     :: d_step { IS_JOINT(epoch) -> nextEpoch(owners[epoch], staleOwners[epoch]) }
     FOR_ANY_NODE(REMOVE)
+#ifdef DISPOSABLE
+    FOR_ANY_NODE(RESET)
+#endif
     od
 }
 
