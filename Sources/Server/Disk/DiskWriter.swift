@@ -184,7 +184,7 @@ final class DiskWriter {
 
     private func isCheckpointDue(_ node: borrowing Node, now: Instant) -> Bool {
         if let retry = wal.checkpointRetry { return retry <= now }
-        return node.replica.needsCheckpoint(node.context) || wal.hasTooManySealedFiles
+        return node.replica.needsCheckpoint(node.context) || wal.hasTooManyOpenFiles
             || wal.newFiles.isLong || nextRoutineCheckpoint(node) <= now
             || (wal.isOutOfSpace && node.replica.wantsCheckpoint(node.context))
     }

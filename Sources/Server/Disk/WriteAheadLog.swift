@@ -22,9 +22,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private var descriptors: [UInt64: Int32] = [:]
     /// Serial numbers of the files that have been written since their last fsync.
     private var unsynced: Set<UInt64> = []
-    /// Serial numbers of sealed log files (those that take no more appends), which stay open until
-    /// they are synced. Their descriptors then move to `pendingClose`.
-    private var sealed: [UInt64] = []
+    /// Descriptors of complete files, which stay open until the running sync has ended.
     private var pendingClose: [Int32] = []
     /// Descriptor of the directory, which must be synced after a file is created.
     let directoryDescriptor: Int32
@@ -73,7 +71,10 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         }
     }
 
-    deinit { for descriptor in [directoryDescriptor] + descriptors.values { close(descriptor) } }
+    deinit {
+        closeSealedFiles()
+        for descriptor in [directoryDescriptor] + descriptors.values { close(descriptor) }
+    }
 
     func path(_ serial: UInt64) -> String {
         "\(directory)/\(SegmentFileFormat.name(serial))"
@@ -198,9 +199,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         let file = open(path(serial), O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return false }
         defer { close(file) }
-        guard segment.remap(to: file, at: SegmentFileFormat.headerSize) else { return false }
-        sealed.append(serial)
-        return true
+        return segment.remap(to: file, at: SegmentFileFormat.headerSize)
     }
 
     var isOutOfSpace: Bool { allocationFailure != nil }
@@ -283,16 +282,15 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     func takeUnsyncedFiles() -> [Int32] {
         defer {
             (unsynced, hasNewFiles, syncingEnd) = ([], false, writtenEnd)
-            pendingClose += sealed.compactMap { descriptors.removeValue(forKey: $0) }
-            sealed = []
+            let complete = descriptors.keys.filter { writtenEnd?.isPastFile($0) == true }
+            pendingClose += complete.compactMap { descriptors.removeValue(forKey: $0) }
         }
         return unsynced.sorted().compactMap { descriptors[$0] }
             + (hasNewFiles ? [newFiles.descriptor, directoryDescriptor].compactMap { $0 } : [])
     }
 
-    /// Whether so many sealed log files (those that take no more appends) are still open that they
-    /// should be synced and closed now.
-    var hasTooManySealedFiles: Bool { sealed.count > 64 }
+    /// Whether so many log files are open that the complete ones should be synced and closed now.
+    var hasTooManyOpenFiles: Bool { descriptors.count > 64 }
 
     /// Closes the log files that take no more appends. Call this only after the descriptors from
     /// `takeUnsyncedFiles` have been synced.

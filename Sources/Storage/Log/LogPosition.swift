@@ -22,6 +22,12 @@ package struct LogPosition: Hashable, Sendable {
         for extent in [head, main, unspillable, compressed] { extent.encode(into: &writer) }
     }
 
+    /// Whether all bytes that a file will ever have lie before this position.
+    package func isPastFile(_ serial: UInt64) -> Bool {
+        serial < nextSerial && serial != head.serial && serial != main.serial
+            && serial != unspillable.serial && serial != compressed.serial
+    }
+
     func precedes(_ other: LogPosition) -> Bool {
         (nextSerial, head.length) < (other.nextSerial, other.head.length)
     }
