@@ -38,7 +38,7 @@ struct WriteAheadLogTests {
 
     @Test(
         "a checkpoint without space keeps its obsolete files for the next one",
-        arguments: [ENOSPC, EDQUOT, EIO], [false, true])
+        arguments: [ENOSPC, EDQUOT, EMFILE, EIO], [false, true])
     func checkpointWithoutSpace(code: Int32, isRetried: Bool) throws {
         try Self.withDirectory { directory in
             let path = directory + "/" + SegmentFileFormat.name(1)

@@ -9,7 +9,10 @@ enum ErrorReply {
         "WRONGTYPE Operation against a key holding the wrong kind of value"
 
     static func outOfMemory(_ node: borrowing Node) -> String {
-        node.replica.store.segmentLog?.isOutOfSpace == true
+        if node.replica.store.segmentLog?.isOutOfDescriptors == true {
+            return "OOM \(NodeContext.descriptorRemedy); nothing was written"
+        }
+        return node.replica.store.segmentLog?.isOutOfSpace == true
             ? "OOM not enough disk space on this node; \(NodeContext.diskRemedy);"
                 + " nothing was written"
             : "OOM command not allowed when used memory > 'max-memory';"

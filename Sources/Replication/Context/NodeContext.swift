@@ -287,6 +287,7 @@ extension NodeContext {
     }
 
     package static let diskRemedy = "free disk space or delete keys"
+    package static let descriptorRemedy = "too many files are open, so raise the limit (ulimit -n)"
 
     /// Returns the advice for a member that has rejected a write for lack of space.
     package func spaceRemedy(for member: NodeID) -> String {
@@ -294,6 +295,10 @@ extension NodeContext {
             member == id
             ? metrics.disk?.fullReason != nil : peers[member]?.report?.isDiskFull == true
         guard !isDiskFull else { return Self.diskRemedy }
+        let isOutOfDescriptors: Bool? =
+            member == id
+            ? metrics.disk?.isOutOfDescriptors : peers[member]?.report?.isOutOfDescriptors
+        guard isOutOfDescriptors != true else { return Self.descriptorRemedy }
         return switch limits.eviction {
         // Eviction would delete all spilled values, and a full disk may not be reported yet.
         case .noeviction where metrics.disk != nil:

@@ -43,6 +43,9 @@ package struct OutOfMemoryMonitor {
     package func problem(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
         -> String?
     {
+        if context.metrics.disk?.isOutOfDescriptors == true {
+            return "writes are rejected: \(NodeContext.descriptorRemedy)"
+        }
         if let diskError = context.metrics.disk?.fullReason {
             return "cannot write to disk, so writes are rejected and only reads and removals are"
                 + " served: \(diskError)"

@@ -14,6 +14,7 @@ package struct MemberReport: Equatable {
     var flagValues: [String: String]?
     /// Whether the node cannot create a log file.
     var isDiskFull = false
+    var isOutOfDescriptors = false
     /// Whether the node has values on disk only, which `s3fifo` would delete.
     var hasSpilledValues = false
     /// Whether the node was absent, and does not know yet which keys are in use (rule E2).
@@ -42,6 +43,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         static let isDiskFull = Flags(rawValue: 64)
         static let hasSpilledValues = Flags(rawValue: 128)
         static let lacksReads = Flags(rawValue: 256)
+        static let isOutOfDescriptors = Flags(rawValue: 512)
     }
 
     init(_ report: MemberReport, markers: [NodeID: ProgressMarker] = [:]) {
@@ -59,6 +61,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         if report.startedFrom != nil { flags.insert(.trustsLog) }
         if report.flagValues != nil { flags.insert(.hasFlagValues) }
         if report.isDiskFull { flags.insert(.isDiskFull) }
+        if report.isOutOfDescriptors { flags.insert(.isOutOfDescriptors) }
         if report.hasSpilledValues { flags.insert(.hasSpilledValues) }
         var body = ByteWriter(capacity: 96)
         body.write(flags.rawValue)
@@ -99,6 +102,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
             knowsNonEvictingMember: flags.contains(.knowsNonEvictingMember), marker: marker,
             startedFrom: flags.contains(.trustsLog) ? startedFrom : nil)
         report.isDiskFull = flags.contains(.isDiskFull)
+        report.isOutOfDescriptors = flags.contains(.isOutOfDescriptors)
         report.hasSpilledValues = flags.contains(.hasSpilledValues)
         report.lacksReads = flags.contains(.lacksReads)
         if flags.contains(.hasFlagValues) {

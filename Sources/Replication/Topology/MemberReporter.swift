@@ -19,6 +19,7 @@ package struct MemberReporter {
             marker: context.progress.own, startedFrom: context.progress.startedFrom,
             flagValues: context.topology?.settings.version ?? 0 == 0 ? context.flags.values : nil,
             isDiskFull: context.metrics.disk?.fullReason != nil,
+            isOutOfDescriptors: context.metrics.disk?.isOutOfDescriptors == true,
             hasSpilledValues: replica.store.hasColdValues,
             lacksReads: replica.evictionRole.lacksReads(at: context.now.instant))
     }

@@ -92,11 +92,11 @@ final class DiskWriter {
         {
             nextDiskFullLog = now + .seconds(60)
             let event = LogEvent(
-                .error, "disk-full",
+                .error, wal.isOutOfDescriptors ? "out-of-descriptors" : "disk-full",
                 [
-                    "reason": .text(allocationFailure.reason),
+                    "reason": .text(allocationFailure.reason.description),
                     "hint": .text(
-                        "writes that add data are rejected until disk space is freed; reads and"
+                        "writes that add data are rejected until a file can be created; reads and"
                             + " removals are still served"),
                 ])
             events.append(.log(event))
@@ -252,7 +252,7 @@ final class DiskWriter {
         do throws(DataDirectoryError) {
             try wal.newFiles.start()
         } catch {
-            if !error.isOutOfSpace { fail(error) }
+            if !error.isTransient { fail(error) }
         }
         return wal.newFiles.isValid
     }

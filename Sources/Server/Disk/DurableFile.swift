@@ -161,7 +161,8 @@ extension DataDirectoryError {
         let code = errno
         return DataDirectoryError(
             description: "cannot \(action) \(path): \(String(cString: strerror(code)))",
-            isOutOfSpace: code == ENOSPC || code == EDQUOT)
+            isOutOfSpace: code == ENOSPC || code == EDQUOT,
+            isOutOfDescriptors: code == EMFILE || code == ENFILE)
     }
 
     static func corrupt(_ path: String) -> DataDirectoryError {

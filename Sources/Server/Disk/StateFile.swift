@@ -24,6 +24,10 @@ package struct DataDirectoryError: Error, CustomStringConvertible, Sendable {
     package let description: String
     /// Whether the disk or a quota was full.
     var isOutOfSpace = false
+    var isOutOfDescriptors = false
+
+    /// Whether the disk works, so that the operation may be tried again.
+    var isTransient: Bool { isOutOfSpace || isOutOfDescriptors }
 }
 
 /// The `state` file of a data directory, which stores the node's ID, boot epoch and topology and is

@@ -34,9 +34,9 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private(set) var checkpointRetry: Instant?
     /// Set while a new log file cannot be allocated: the reason, the requested size in bytes, and
     /// when to try again for that size or larger.
-    private(set) var allocationFailure: (reason: String, size: Int, retryAt: Instant)?
+    private(set) var allocationFailure: (reason: DataDirectoryError, size: Int, retryAt: Instant)?
     /// The most recent allocation failure, retained for status reports.
-    private var lastAllocationFailure: (reason: String, size: Int, time: Instant)?
+    private var lastAllocationFailure: (reason: DataDirectoryError, size: Int, time: Instant)?
     /// Size of each log file in bytes, by the file's serial number.
     private var sizes: [UInt64: Int] = [:]
     /// Offset up to which each log file has been written or zero-filled. An fsync of data below
@@ -204,6 +204,8 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     var isOutOfSpace: Bool { allocationFailure != nil }
 
+    var isOutOfDescriptors: Bool { allocationFailure?.reason.isOutOfDescriptors == true }
+
     func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool {
         let file = open(path(serial), O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return false }
@@ -215,7 +217,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private func recordAllocationFailure(
         _ action: String, _ path: String, _ size: Int, _ now: Instant
     ) -> Bool {
-        let reason = DataDirectoryError.system(action, path).description
+        let reason = DataDirectoryError.system(action, path)
         allocationFailure = (reason, size, now + .seconds(1))
         lastAllocationFailure = (reason, size, now)
         return false
@@ -320,14 +322,17 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         let free = reserve.freeBytes ?? 0
         // A failure to allocate a log file is reported for ten seconds, and after that for as long
         // as the file would still not fit, because no allocation may have been attempted since.
-        let allocationFailure = lastAllocationFailure.flatMap { allocationFailure in
+        let allocationFailure = lastAllocationFailure.flatMap {
+            allocationFailure -> DataDirectoryError? in
             let isRecent = SystemClock.now().instant < allocationFailure.time + .seconds(10)
             let needed = allocationFailure.size + headroom + max(0, reserveTarget - reserve.size)
             return isRecent || free < needed ? allocationFailure.reason : nil
         }
         var metrics = DiskMetrics()
         (metrics.files, metrics.bytes) = (sizes.count, sizes.values.reduce(0, +))
-        (metrics.free, metrics.fullReason) = (free, allocationFailure)
+        metrics.free = free
+        metrics.isOutOfDescriptors = allocationFailure?.isOutOfDescriptors == true
+        if !metrics.isOutOfDescriptors { metrics.fullReason = allocationFailure?.description }
         (metrics.written, metrics.syncs) = (bytesWritten, syncs)
         metrics.largestFile = sizes.values.max() ?? 0
         return metrics

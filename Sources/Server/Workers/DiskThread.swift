@@ -34,7 +34,7 @@ final class DiskThread: @unchecked Sendable {
         /// A checkpoint is now durable. It includes the node's metadata records (logged state other
         /// than keys and values) up to this sequence number, and the log files below `nextSerial`.
         case checkpointWritten(metadataSequence: UInt64, nextSerial: UInt64)
-        /// A checkpoint found no space. The log is synced, and the previous checkpoint remains.
+        /// A checkpoint found no space or descriptor. The log is synced, and no file was deleted.
         case checkpointPostponed(DataDirectoryError, isComplete: Bool)
         case failed(DataDirectoryError)
     }
@@ -100,7 +100,7 @@ final class DiskThread: @unchecked Sendable {
             do throws(DataDirectoryError) {
                 try write(checkpoint, directory)
             } catch {
-                guard error.isOutOfSpace else { throw error }
+                guard error.isTransient else { throw error }
                 return .checkpointPostponed(error, isComplete: checkpoint.isComplete)
             }
             for serial in obsolete { unlink("\(directory)/\(SegmentFileFormat.name(serial))") }

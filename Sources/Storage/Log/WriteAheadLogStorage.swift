@@ -16,6 +16,8 @@ package protocol WriteAheadLogStorage: Sendable {
     func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool
     /// Whether the log recently failed to reserve space for a segment.
     var isOutOfSpace: Bool { get }
+    /// Whether the cause of `isOutOfSpace` is the limit on open files.
+    var isOutOfDescriptors: Bool { get }
     /// Like `begin`, but takes the space from the reserve that is set aside for removing data from
     /// a full disk (docs/design/storage.md).
     func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool
@@ -35,6 +37,8 @@ extension WriteAheadLogStorage {
     package func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool { false }
 
     package func refillReserve() -> Bool { true }
+
+    package var isOutOfDescriptors: Bool { false }
 
     package var isReserveLow: Bool { false }
 

@@ -36,6 +36,8 @@ package struct DiskMetrics: Sendable {
     package var syncs = LatencyHistogram()
     /// The error that currently prevents creating a log file; nil if there is none.
     package var fullReason: String?
+    /// Whether the limit on open files prevents it instead.
+    package var isOutOfDescriptors = false
 
     package init() {}
 }
