@@ -72,6 +72,27 @@ struct KeyGlobTests {
         #expect(await node.run("keys", "--count").output == "7\n")
     }
 
+    @Test("a change refuses a prefix that ends inside the prefix of a database")
+    func unfinishedDatabasePrefix() async throws {
+        let node = try SingleNodeFixture()
+        await Self.fill(node)
+        let commands = [
+            "del --yes", "del -g !t --yes", "grep v --delete --yes", "grep v --expire 1s --yes",
+            "restore absent --overwrite",
+        ]
+        for command in commands {
+            for prefix in ["@db", "@db1", "@db12"] {
+                let line = "\(command) --prefix \(prefix) --server \(node.server.address)"
+                let words = line.split(separator: " ").map { RawArgument(String($0)) }
+                let run = await ToolRun(raw: words)
+                #expect(run.errors.contains("several databases"), "\(line)")
+            }
+        }
+        #expect(await node.run("del", "--db", "0", "--prefix", "@db1", "--yes").output == "0\n")
+        #expect(await node.run("del", "--prefix", "@db1/", "--yes").output == "2\n")
+        #expect(await node.run("keys", "--count").output == "5\n")
+    }
+
     @Test("a restore with the selection of a deletion undoes it")
     func deleteAndRestore() async throws {
         let node = try SingleNodeFixture()

@@ -18,6 +18,12 @@ package enum DatabaseKeyPrefix {
         return hasDatabasePrefix(key) ? nil : key
     }
 
+    /// Returns whether `bytes` are `@db`, or a database's prefix without its slash.
+    package static func isUnfinished(_ bytes: [UInt8]) -> Bool {
+        let finished: [UInt8] = bytes + [UInt8(ascii: "/")]
+        return bytes == marker || (1..<count).contains(where: { Self.prefix($0) == finished })
+    }
+
     private static func hasDatabasePrefix(_ key: [UInt8]) -> Bool { number(of: key) > 0 }
 
     /// Returns the number of a key's database, and the offset at which its name starts.

@@ -5,6 +5,7 @@ extension GrepJob {
     /// alternative usually comes from a list of patterns with a missing entry.
     package var patternProblem: String? {
         if query.filter.globs.contains("!") { return "the glob ! is empty and protects no key" }
+        if let problem = query.databaseProblem { return problem }
         let queries = [query] + query.filter.patterns.map(query.condition)
         let syntaxes = queries.compactMap { try? PatternParser.syntax(of: $0) }
         guard query.filter.patterns.contains("") || syntaxes.contains(where: \.hasEmptyAlternative)
@@ -16,6 +17,18 @@ extension GrepJob {
 extension GrepQuery {
     /// Whether the pattern can be parsed.
     package var isWellFormed: Bool { (try? PatternParser.syntax(of: self)) != nil }
+
+    /// The reason to refuse a change of the selected keys if the prefix ends inside a database's
+    /// prefix, like `@db1`, which also selects databases 10 to 15; otherwise nil.
+    package var databaseProblem: String? {
+        // A glob that selects keys implies one database (`KeySelector`).
+        let onlyExcludes = filter.globs.allSatisfy { $0.utf8.first == UInt8(ascii: "!") }
+        guard database == nil, onlyExcludes, DatabaseKeyPrefix.isUnfinished(keyPrefix) else {
+            return nil
+        }
+        let text = String(decoding: keyPrefix, as: UTF8.self)
+        return "the prefix \(text) covers several databases; name one with its slash, as in @db1/"
+    }
 }
 
 extension RegexAST {

@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineSearch
 
 extension Command {
     package static let del = Command(
@@ -37,6 +38,11 @@ extension Command {
             let keys = invocation.arguments.map { Key(prefix + $0.bytes) }
             try await invocation.cluster.use { await deletion.run(keys, $0) }
             return try deletion.report(to: invocation.console)
+        }
+        var selection = GrepQuery.listingKeys()
+        try selection.selectKeys(values)
+        if let problem = selection.databaseProblem {
+            throw CommandError("\(problem); nothing was deleted")
         }
         var pages = try KeyPager(values, fromAllOwners: true)
         guard values[.confirmDelete] else { return try await invocation.dryRun() }

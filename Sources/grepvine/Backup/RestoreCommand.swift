@@ -23,6 +23,9 @@ extension Command {
         let directory = invocation.path
         var listing = GrepQuery.listingKeys()
         try listing.selectKeys(invocation.values)
+        if let problem = listing.databaseProblem {
+            throw CommandError("\(problem); nothing was restored")
+        }
         let manifest = try BackupManifest(of: directory)
         let files = try RecordFileReport.files(at: directory)
         return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in

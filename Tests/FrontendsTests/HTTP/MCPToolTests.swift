@@ -176,6 +176,7 @@ struct MCPToolTests {
         #expect(results.map { $0.data?["deleted"] } == [.number(1000), .number(1)])
         #expect(results.map(\.isComplete) == [false, true])
         #expect(try http.tool("delete", #""prefix":"""#).error == "bad-request")
+        #expect(try http.tool("delete", #""prefix":"@db1""#).error == "bad-request")
         #expect(try http.tool("list").keys("keys") == ["ab"])
     }
 }

@@ -58,6 +58,7 @@ struct MCPPrefixDelete: MCPToolRun {
         let grep = try arguments.grep([.content, .age])
         if let problem = GrepJob(grep.query, .delete).patternProblem { throw .badArgument(problem) }
         (listing.query.pattern, listing.query.filter) = (grep.query.pattern, grep.query.filter)
+        if let problem = listing.query.databaseProblem { throw .badArgument(problem) }
         if grep.testsContent {
             (listing.query.options, listing.query.output) = (grep.query.options, .keys)
         }
