@@ -70,6 +70,7 @@ final class HTTPExchange {
             try call.authorize(operation, &node)
         }
         call.parameters = try route.query(of: call.request)
+        try route.checkPreconditions(of: call.request)
         switch route.body {
         case .none: call.bodyLimit = Self.maxIgnoredBodySize
         case .buffered(let limit), .streamed(let limit):

@@ -121,6 +121,19 @@ struct HTTPRoute: Sendable {
         return given
     }
 
+    /// Refuses a change with a precondition that the route does not declare and would ignore.
+    func checkPreconditions(of request: HTTPRequest) throws(HTTPProblem) {
+        guard changesData else { return }
+        // If-Match takes the place of If-Unmodified-Since (RFC 9110 §13.1.4).
+        let required = request.header("if-match") == nil ? "if-unmodified-since" : "if-match"
+        for header in request.headers {
+            guard header.name == required || header.name == "if-none-match" else { continue }
+            if parameters.contains(where: { $0.name.lowercased() == header.name }) { continue }
+            throw .badRequest(
+                "\(method) \(path) does not support the header \(header.name); nothing was changed")
+        }
+    }
+
     /// Returns the part of `target` that the placeholder stands for, which is empty if the route
     /// has none; nil if the path does not match.
     private func argument(in target: String) -> Substring.UTF8View? {

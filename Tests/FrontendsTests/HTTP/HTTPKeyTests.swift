@@ -66,10 +66,23 @@ struct HTTPKeyTests {
             ("", "If-Match: \"a\" \"b\"", 400), ("", "Grepvine-Session: !", 400),
             ("", "Content-Range: bytes 0-0/9", 400), ("", "Content-Type: application/json", 422),
             ("", "If-Match: *", 412),
+            ("", "If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT", 400),
         ])
     func refusals(query: String, header: String, status: Int) {
         #expect(http.call("PUT /v1/keys/k" + query, [header], body: "{").status == status)
         #expect(http.get("/v1/keys/k").status == 404)
+    }
+
+    @Test(
+        "ingest refuses a precondition instead of overwriting the key",
+        arguments: [
+            "If-None-Match: *", "If-Match: *", "If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT",
+        ])
+    func ingestPreconditions(header: String) {
+        http.call("PUT /v1/keys/k", body: "old")
+        let response = http.call("POST /v1/ingest?key=id", [header], body: #"{"id":"k"}"#)
+        #expect(response.status == 422)
+        #expect(http.get("/v1/keys/k").body == "old")
     }
 
     @Test("a value above max-value-size, a reserved key and a collection get clear errors")
