@@ -95,6 +95,22 @@ struct ImportExportTests {
         #expect(notes.filter { $0.contains("\(path)") }.count == 1)
     }
 
+    @Test(
+        "an RDB file is refused with advice, but text that begins like one is not",
+        arguments: ["REDIS0011", "VALKEY080"])
+    func rdbFile(_ header: String) async throws {
+        let bytes: [UInt8] = Array(header.utf8) + [0xfa, 9, 10]
+        let path = try directory.write(bytes)
+        let run = await node.run("import", path)
+        #expect(run.code == .failure && run.errors.contains("import --from"))
+        #expect(throws: CommandError.self) {
+            var reader = StreamReader(try ImportInput(path))
+            _ = try reader.read()
+        }
+        let text = try lines(1) { "\(header) line \($0)" }
+        #expect(await node.run("import", text, "--format", "lines").code == .success)
+    }
+
     @Test("an array is imported, with keys from a nested member")
     func array() async throws {
         let text = #"[\#n{"u":{"id":1},"id":9},\#n{"u.id":2},{"x":{"u":{"id":3}}}]"#

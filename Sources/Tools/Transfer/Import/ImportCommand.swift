@@ -50,6 +50,8 @@ private struct Importer {
             throw CommandError("--key cannot be used with --format lines")
         }
         input = try ImportInput(invocation.arguments[0])
+        let head = try input.read(0..<min(16, input.regularFileSize ?? 0))
+        try input.refuseRDB(head: head[...])
     }
 
     func run(_ client: Client) async throws -> ExitCode {

@@ -44,6 +44,17 @@ final class ImportInput {
         CommandError("\(name) has changed during the import; another run imports it as a new file")
     }
 
+    /// Throws if the first bytes of the content are those of an RDB file: nine bytes of name and
+    /// version, and an opcode that cannot occur in UTF-8.
+    func refuseRDB(head: ArraySlice<UInt8>) throws(CommandError) {
+        let hasName = head.starts(with: "REDIS".utf8) || head.starts(with: "VALKEY".utf8)
+        guard hasName, let opcode = head.dropFirst(9).first, opcode >= 0xf5 else { return }
+        throw CommandError(
+            "\(name) is an RDB file, which Grepvine cannot read; load it into Redis or Valkey with"
+                + " `valkey-server --bind 127.0.0.1 --port 6390 --dir DIR --dbfilename FILE`,"
+                + " and copy the keys with `grepvine import --from redis://127.0.0.1:6390`")
+    }
+
     /// Reads a range of a regular file.
     func read(_ range: Range<Int>) throws(CommandError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: range.count)

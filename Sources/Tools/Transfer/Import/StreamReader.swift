@@ -8,6 +8,7 @@ struct StreamReader: ImportSource {
 
     private let input: ImportInput
     private var isDecided = false
+    private var isAtStart = true
     private var decoder: StreamDecoder?
     private var buffered: ArraySlice<UInt8> = []
 
@@ -17,7 +18,11 @@ struct StreamReader: ImportSource {
 
     mutating func read() throws(CommandError) -> ArraySlice<UInt8>? {
         while true {
-            if let bytes = try takeBuffered() { return bytes }
+            if let bytes = try takeBuffered() {
+                if isAtStart { try input.refuseRDB(head: bytes) }
+                isAtStart = false
+                return bytes
+            }
             guard let more = try input.readAvailable() else { return try finish() }
             guard !more.isEmpty else { return [] }
             buffered = (Array(buffered) + more)[...]
