@@ -74,7 +74,7 @@ class Container:
         variables |= dict(word.split("=", 1) for word in image_instruction("ENV"))
         for entry in self.spec["env"]:
             variables[entry["name"]] = (
-                self.expand(entry["value"], variables) if "value" in entry
+                self.expand(entry.get("value", ""), variables) if "valueFrom" not in entry
                 else fields[entry["valueFrom"]["fieldRef"]["fieldPath"]])
         return variables
 

@@ -24,6 +24,10 @@ def program(name):
     return installing.conda_forge(name, "1.34.3", package="kubernetes")
 
 
+def etcd_program():
+    return installing.conda_forge("etcd", "3.4.16")
+
+
 class ControlPlane:
     """etcd, the API server, the controller manager and the scheduler, in a `ProcessGroup`."""
 
@@ -61,7 +65,7 @@ class ControlPlane:
     def start_etcd(self):
         url = f"http://{HOST}:{free_port()}"
         self.group.spawn(
-            "etcd", installing.conda_forge("etcd", "3.4.16"), "--data-dir=etcd",
+            "etcd", etcd_program(), "--data-dir=etcd",
             f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
             f"--listen-peer-urls=http://{HOST}:{free_port()}", **self.options)
         return url
@@ -129,18 +133,29 @@ class Kubelet:
         for name, pod in self.plane.get("pods").items():
             # The UID keeps a request from affecting a later pod of the same name.
             uid = {"uid": pod["metadata"]["uid"]}
-            if "deletionTimestamp" in pod["metadata"] and name not in self.lingering:
+            if "deletionTimestamp" in pod["metadata"] and self.stop(name):
                 body = {"gracePeriodSeconds": 0, "preconditions": uid}
                 self.plane.request("DELETE", f"{PODS}/{name}", body, tolerated=(404, 409))
             elif "nodeName" in pod["spec"] and (status := self.new_status(name, pod)):
                 body = {"metadata": uid, "status": status}
                 self.plane.request("PATCH", f"{PODS}/{name}/status", body, tolerated=(404, 422))
 
+    def start(self, name, pod):
+        """Starts a pod, and returns its address."""
+        return f"10.244.0.{next(self.hosts)}"
+
+    def is_ready(self, name):
+        return name not in self.unready
+
+    def stop(self, name):
+        """Asks a pod to stop, and returns whether it has stopped."""
+        return name not in self.lingering
+
     def new_status(self, name, pod):
         if pod["status"]["phase"] == "Pending":
             phase = "Running" if pod["spec"]["restartPolicy"] == "Always" else "Succeeded"
-            return {"phase": phase, "podIP": f"10.244.0.{next(self.hosts)}"}
-        ready = str(name not in self.unready)
+            return {"phase": phase, "podIP": self.start(name, pod)}
+        ready = str(self.is_ready(name))
         if pod["status"]["phase"] == "Running" and condition(pod, "Ready").get("status") != ready:
             return {"conditions": [{"type": "Ready", "status": ready}]}
         return None

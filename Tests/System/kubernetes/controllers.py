@@ -11,7 +11,7 @@ from .container import DOMAIN, Container
 from .network import NameServer, Network
 from .pod import Pod
 
-MANIFESTS = sorted(glob.glob(f"{ROOT}/deploy/kubernetes/*.yaml"))
+MANIFESTS = sorted(glob.glob(f"{ROOT}/deploy/kubernetes/**/*.yaml", recursive=True))
 
 
 def objects(kind):

@@ -1,6 +1,7 @@
 """The pod network: a bridge, a namespace for each pod, and a DNS server that lags behind."""
 
 import itertools
+import re
 import socket
 import struct
 import threading
@@ -64,6 +65,9 @@ class NameServer:
             self.published = records
 
     def addresses(self, name):
+        # CoreDNS derives these answers from the name alone (`pods insecure`).
+        if match := re.fullmatch(r"(\d+(?:-\d+){3})\.[^.]+\.pod\.cluster\.local", name):
+            return [match[1].replace("-", ".")]
         if frozen := self.frozen:
             return frozen.get(name, [])
         expiry, addresses = self.cache.get(name, (None, None))

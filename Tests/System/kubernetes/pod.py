@@ -27,6 +27,7 @@ class Pod:
     def supervise(self):
         backoff = 0
         while True:
+            self.run_post_start_hook()
             self.probe_until_exit()
             self.is_started = self.is_ready = False
             self.exit_codes.append(self.process.returncode)
@@ -36,6 +37,13 @@ class Pod:
             if self.is_terminating:
                 return
             self.process, backoff = self.container.start(), max(10, 2 * backoff)
+
+    def run_post_start_hook(self):
+        if hook := self.container.spec["lifecycle"].get("postStart"):
+            code, output = self.container.execute(*hook["exec"]["command"], timeout=300)
+            if code != 0:
+                print(f"the postStart hook of {self.name} failed: {output}")
+                self.signal(signal.SIGKILL)
 
     def probe_until_exit(self):
         due, failures = {}, {}

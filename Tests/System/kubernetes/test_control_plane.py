@@ -46,6 +46,10 @@ class Installation(ControlPlane):
     def pods(self):
         return self.get("pods?labelSelector=app.kubernetes.io/component=node")
 
+    def secrets(self):
+        return {name: {key: base64.b64decode(value) for key, value in secret["data"].items()}
+                for name, secret in self.get("secrets").items()}
+
     def uids(self, resource):
         return {name: each["metadata"]["uid"] for name, each in self.get(resource).items()}
 
@@ -122,8 +126,7 @@ def test_manifests_pass_strict_validation_and_restricted_pod_security(plane):
 
 def test_secrets_hold_the_files_that_the_containers_read(plane, monkeypatch):
     def check():
-        stored = {name: {key: base64.b64decode(value) for key, value in secret["data"].items()}
-                  for name, secret in plane.get("secrets").items()}
+        stored = plane.secrets()
         expected = read_secrets()
         assert stored.pop("grepvine-users").keys() == expected.pop("grepvine-users").keys()
         assert stored == expected

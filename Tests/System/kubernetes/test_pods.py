@@ -36,7 +36,8 @@ def test_manifests_match_the_schemas(version):
 
 def test_manifests_match_the_image():
     version = require(BINARY, "version").split()[1]
-    pods = [each["spec"]["template"]["spec"] for each in objects("StatefulSet") + objects("Job")]
+    pods = [each["spec"]["template"]["spec"]
+            for each in objects("StatefulSet") + objects("Deployment") + objects("Job")]
     images = {container["image"] for pod in pods for container in pod["containers"]}
     assert images == {f"grepvine:{version}"}, "the images have this release's version"
     users = {"{runAsUser}:{runAsGroup}".format(**pod["securityContext"]) for pod in pods}
