@@ -66,8 +66,6 @@ public final class GrepvineServer: @unchecked Sendable {
     /// Prefaults memory that the store is about to use, so that requests do not wait for page
     /// faults. If its queue is full, the node's thread takes the page fault.
     private let prefaultThread: Worker<HugePageToPrefault, Never>
-    private let stateFile: StateFile?
-    private var joinIDFile: JoinIDFile?
     /// The gossip keys; nil without encryption.
     let vault: KeyVault?
     let keyringFile: KeyringFile?
@@ -186,7 +184,7 @@ public final class GrepvineServer: @unchecked Sendable {
             // prefault is in progress.
             pages.serve { for page in $0 { page.prefault() } }
         }
-        stateFile = try configuration.dataDirectory.map {
+        let stateFile = try configuration.dataDirectory.map {
             try StateFile(directory: $0)
         }
         keyringFile = configuration.dataDirectory.map {
@@ -209,7 +207,7 @@ public final class GrepvineServer: @unchecked Sendable {
             from: stateFile?.directory, configuration.node, now: now)
         let joinIDFile = try JoinIDFile(configuration)
         configuration.node.staysOut = joinIDFile?.hasLeft(loadState) ?? false
-        (self.configuration, self.joinIDFile) = (configuration, joinIDFile)
+        self.configuration = configuration
         try stateFile?.write(loadState)
         let writeAheadLog = try configuration.dataDirectory.map {
             try WriteAheadLog(directory: $0, owner: loadState.id, policy: configuration.fsync)
@@ -224,7 +222,12 @@ public final class GrepvineServer: @unchecked Sendable {
                 "\(name)-values", capacity: ColdReadThread.capacity, wakeup: wakeup,
                 body: ColdReadThread.readValues)
         }
-        disk = try writeAheadLog.map { [wakeup] in try DiskWriter($0, wakeup: wakeup) }
+        if let writeAheadLog, let stateFile {
+            disk = try DiskWriter(
+                writeAheadLog, stateFile: stateFile, joinIDFile: joinIDFile, wakeup: wakeup)
+        } else {
+            disk = nil
+        }
         var progress = log
         // A node that spills values to disk loads log files into only a quarter of its memory
         // limit. The rest is needed for the keys of the values that stay on disk.
@@ -241,7 +244,6 @@ public final class GrepvineServer: @unchecked Sendable {
         try disk?.open(&node, now: now.instant)
         startTracing()
         faultFilter = Server.makeFaultFilter(configuration.node)
-        updateStateFileMetrics()
         try registerSockets()
         if let keys { logKeyring(keys.vault.ring, isFromFile: keys.isFromFile) }
         warnAboutIdentity(isPersistedMember: loadState.topology != nil)
@@ -393,7 +395,6 @@ public final class GrepvineServer: @unchecked Sendable {
         listeners.close()
         datagrams.close()
         withDisk { $0.close(isKilled: isKilled, &node, now: now.instant) }
-        stateFile?.unlock()
         stopTracing()
         logEvent(.info, "stopped")
         exportMetrics()
@@ -717,7 +718,7 @@ extension Server {
         case .match(let command): _ = matchThread.post(command)
         case .index(let task): buildIndex(task)
         case .compress(let job): _ = compressionThread.post { job.run() }
-        case .persist(let persistentState): persist(persistentState)
+        case .persist(let state): withDisk { $0.persist(state, &node, now: now.instant) }
         case .log(let event): log.write(event, at: now.wall)
         case .resolve(let name): resolveSeed(name)
         case .diagnoseSeeds(let seeds): checkSeeds(seeds)
@@ -828,23 +829,6 @@ extension Server {
         stopDeadline = now.instant
     }
 
-    private func persist(_ persistentState: PersistedNodeState) {
-        do {
-            try stateFile?.write(persistentState)
-            try joinIDFile?.record(persistentState)
-            disk?.wal.owner = persistentState.id
-            updateStateFileMetrics()
-        } catch {
-            // The frames that are about to be sent may contain a vote, or rely on the new epoch.
-            withDisk { $0.fail(error) }
-        }
-    }
-
-    private func updateStateFileMetrics() {
-        node.context.metrics.stateWrites = stateFile?.writes ?? 0
-        node.context.metrics.stateSyncs = stateFile?.syncs ?? 0
-    }
-
     /// Bytes of unsent output at which a peer connection takes no more frames. Further frames stay
     /// in the peer's outbox, where they make the node apply backpressure.
     private static let maxPeerOutputBytes = 1 << 20
@@ -921,6 +905,8 @@ extension Server {
     func updateDiskMetrics() {
         disk?.wal.recheckFreeSpace()
         node.context.metrics.disk = disk?.wal.metrics
+        let syncAge: Duration? = withDisk { $0.checkProgress(now: now.instant) }
+        node.context.metrics.disk?.syncAge = syncAge ?? .zero
     }
 
     private func stop(after error: DataDirectoryError) {

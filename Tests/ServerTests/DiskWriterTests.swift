@@ -1,6 +1,7 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 import Testing
@@ -9,17 +10,33 @@ import Testing
 
 @Suite("Group commit (D1)")
 struct DiskWriterTests {
-    /// Passes a server without running threads, whose log is unsynced and whose session has a reply
-    /// of two bytes.
-    private func withReply(_ body: (Server, DiskWriter, ServerSession) throws -> Void) throws {
-        let url = FileManager.default.temporaryDirectory
-            .appendingPathComponent("grepvine-\(UUID().uuidString)")
-        defer { try? FileManager.default.removeItem(at: url) }
+    private let directory = FileManager.default.temporaryDirectory
+        .appendingPathComponent("grepvine-\(UUID().uuidString)").path
+
+    private func makeServer(_ policy: NodeSyncPolicy) throws -> Server {
         var configuration = ServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
-        (configuration.dataDirectory, configuration.fsync) = (url.path, .always)
-        let server = try Server(
-            configuration.completed(), log: LogWriter(node: "test", descriptor: -1))
+        (configuration.dataDirectory, configuration.fsync) = (directory, policy)
+        return try Server(configuration.completed(), log: LogWriter(node: "test", descriptor: -1))
+    }
+
+    private func waitUntil(_ condition: () -> Bool) throws {
+        let deadline = SystemClock.instant() + .seconds(60)
+        while !condition() {
+            let isInTime = SystemClock.instant() < deadline
+            try #require(isInTime)
+            usleep(1000)
+        }
+    }
+
+    /// Passes a server without running threads, whose log is unsynced and whose session has a reply
+    /// of two bytes.
+    private func withReply(
+        _ policy: NodeSyncPolicy = .always,
+        _ body: (Server, DiskWriter, ServerSession) throws -> Void
+    ) throws {
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        let server = try makeServer(policy)
         defer { server.close() }
         let disk = try #require(server.disk)
         let segment = try #require(MemorySegment(bytes: 4096))
@@ -28,7 +45,8 @@ struct DiskWriterTests {
         defer { far.close() }
         let session = server.rpcSession(Connection(near, inputLimit: 1 << 16, outputLimit: .max))
         session.connection.output.append([1, 2] as [UInt8])
-        #expect(disk.durableOutputEnd(of: session) == 0)
+        let expected: UInt64 = policy == .always ? 0 : .max
+        #expect(disk.durableOutputEnd(of: session) == expected)
         try body(server, disk, session)
     }
 
@@ -36,22 +54,75 @@ struct DiskWriterTests {
     func slowSync() throws {
         try withReply { server, disk, session in
             let now = server.now.instant
-            disk.wal.recordSync(.seconds(1))
             server.withDisk { $0.beginGroupCommit(&server.node, now: now) }
             session.connection.output.append([3] as [UInt8])
             #expect(disk.durableOutputEnd(of: session) == 0)
             #expect(disk.awaitsSync)
 
             disk.start(name: "test")
-            let deadline = SystemClock.instant() + .seconds(60)
-            while !session.isDirty, SystemClock.instant() < deadline {
+            try waitUntil {
                 server.withDisk { $0.maintain(&server.node, now: now) }
-                sched_yield()
+                return session.isDirty
             }
-            #expect(session.isDirty)
             #expect(session.durableEnd == 2)
             #expect(disk.hasRepliesAwaitingSync)
         }
+    }
+
+    @Test("states are coalesced, and only later output waits for them")
+    func stateWrite() throws {
+        try withReply(.off) { server, disk, session in
+            let now = server.now.instant
+            for boot: UInt64 in [7, 8] {
+                let state = PersistedNodeState(id: disk.wal.owner, bootEpoch: boot)
+                disk.persist(state, &server.node, now: now)
+            }
+            session.connection.output.append([3] as [UInt8])
+            #expect(disk.durableOutputEnd(of: session) == 2)
+            disk.beginGroupCommit(&server.node, now: now)
+            disk.start(name: "test")
+            try waitUntil {
+                disk.maintain(&server.node, now: now)
+                return session.durableEnd == 3
+            }
+            let stored = try StateFile.read(in: directory)
+            let writes = server.node.context.metrics.stateWrites
+            #expect(stored?.bootEpoch == 8)
+            #expect(writes == 2, "one write is that of the startup")
+        }
+    }
+
+    @Test("a hung disk stops the node, and the directory stays locked until the write ends")
+    func hungDisk() throws {
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        let server = try makeServer(.batch)
+        let disk = try #require(server.disk)
+        // A state write opens the reserve, which blocks while the FIFO has no reader.
+        let fifo = directory + "/reserve"
+        unlink(fifo)
+        try #require(mkfifo(fifo, 0o600) == 0)
+        var now = server.now.instant
+        disk.persist(PersistedNodeState(id: disk.wal.owner, bootEpoch: 7), &server.node, now: now)
+        disk.beginGroupCommit(&server.node, now: now)
+        disk.start(name: "test")
+        try waitUntil { disk.checkProgress(now: SystemClock.instant()) > Duration.zero }
+
+        now = now + Duration.seconds(600)
+        let ageAfterPause = disk.checkProgress(now: now)
+        #expect(ageAfterPause == Duration.zero)
+        for _ in 0..<30 {
+            #expect(!disk.hasFailed)
+            now = now + Duration.seconds(1)
+            _ = disk.checkProgress(now: now)
+        }
+        server.close()
+        #expect(server.isFailureTemporary)
+        let isLocked: () -> Bool = { (try? StateFile(directory: directory)) == nil }
+        let wasLocked = isLocked()
+        #expect(wasLocked)
+        let reader = open(fifo, O_RDONLY | O_NONBLOCK)
+        defer { close(reader) }
+        try waitUntil { !isLocked() }
     }
 
     @Test("a disk failure stops the node and releases no reply")

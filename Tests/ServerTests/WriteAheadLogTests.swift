@@ -45,7 +45,7 @@ struct WriteAheadLogTests {
             try Data([1]).write(to: URL(fileURLWithPath: path))
             let reports = Mailbox<DiskThread.Report>(capacity: 2, wakeup: try Wakeup())
             let thread = try DiskThread(directory: directory, reports: reports) {
-                (checkpoint, directory) throws(DataDirectoryError) in
+                (checkpoint, directory, _) throws(DataDirectoryError) in
                 errno = code
                 if checkpoint.nextSerial == 2 {
                     throw DataDirectoryError.system("write", directory)

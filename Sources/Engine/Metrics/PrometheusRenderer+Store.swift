@@ -213,6 +213,10 @@ extension PrometheusRenderer {
             "Time that each flush of this node's data files to disk took (see --fsync).",
             disk?.syncs)
         report.gauge(
+            "disk_sync_age_seconds",
+            "Time that this node's running flush to disk has taken so far.",
+            disk.map { Int($0.syncAge.components.seconds) })
+        report.gauge(
             "disk_full",
             "1 if this node cannot create a data file (usually a full disk), which makes writes "
                 + "fail, or could not in the last 10 seconds; otherwise 0.",

@@ -96,7 +96,7 @@ package enum NodeEffect {
     /// Run the job on another thread, and report the result as `NodeEvent.compressed`.
     indirect case compress(CompressionJob)
     /// Writes the node's identity and topology to the data directory, if there is one, before
-    /// anything is sent.
+    /// any further frame or reply is sent. Gossip does not wait.
     indirect case persist(PersistedNodeState)
     indirect case log(LogEvent)
     /// Resolves a host name, off the node's thread.

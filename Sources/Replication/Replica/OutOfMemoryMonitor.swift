@@ -43,6 +43,10 @@ package struct OutOfMemoryMonitor {
     package func problem(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
         -> String?
     {
+        if let age = context.metrics.disk?.syncAge, age >= .seconds(5) {
+            return "the disk does not respond: a sync has been running for"
+                + " \(age.components.seconds) s"
+        }
         if context.metrics.disk?.isOutOfDescriptors == true {
             return "writes are rejected: \(NodeContext.descriptorRemedy)"
         }

@@ -7,8 +7,9 @@ import GrepvineTransport
 /// Writes the write-ahead log (WAL), schedules fsyncs and checkpoints, and decides when a reply is
 /// durable (rule D1). Only the node's thread calls it.
 ///
-/// The disk thread has at most one job until `close`. After a failure, no record or checkpoint is
-/// written.
+/// The commit thread does what output waits for: it writes the state and the keyring, and syncs the
+/// log with `--fsync always`. The background thread does other syncs and checkpoints, one job at a
+/// time. After a failure, no record is written and no job is started.
 final class DiskWriter {
     /// An outcome on which the server must act before it sends more output.
     enum Event {
@@ -19,11 +20,15 @@ final class DiskWriter {
         case failed(DataDirectoryError)
     }
 
+    private enum SmallFile { case state, keyring }
+
     /// Interval between fsyncs with the `batch` policy.
     private static let syncInterval = Duration.milliseconds(10)
     /// An fsync that takes longer than this is logged as slow. With the `batch` policy it widens
     /// the window of writes that a power failure can lose.
     private static let slowSyncThreshold = Duration.seconds(1)
+    /// The disk has failed if a single sync, write or deletion takes this long.
+    private static let hangTimeout = Duration.seconds(30)
     /// Interval between routine checkpoints. The log file of a freed segment is deleted only after
     /// a checkpoint, so waiting lets one checkpoint cover many such files.
     private static let checkpointInterval = Duration.seconds(2)
@@ -35,13 +40,25 @@ final class DiskWriter {
     private static let writebackDelay = Duration.seconds(28)
 
     let wal: WriteAheadLog
-    private let thread: DiskThread
-    private let reports: Mailbox<DiskThread.Report>
+    private let stateFile: StateFile
+    private let joinIDFile: JoinIDFile?
+    private let backgroundThread: DiskThread
+    private let commitThread: DiskThread
+    private var isStarted = false
+    /// The latest state and keyring, until a commit takes them.
+    @exclusivity(unchecked) private var unwritten: [SmallFile: DiskThread.Job] = [:]
+    /// The jobs of the running commit that have not been reported yet.
+    @exclusivity(unchecked) private var commitJobs = 0
+    /// A checkpoint that depends on the running commit.
+    private var heldCheckpoint: DiskThread.Job?
+    /// The period in which `checkProgress` has been called without a long gap.
+    private var watched = (since: Instant.start, until: Instant.start)
+    private var isHung = false
     @exclusivity(unchecked) private var events: [Event] = []
     /// Whether the node has stopped with a fatal error.
     @exclusivity(unchecked) private var isHalted = false
-    /// Whether the disk thread was given a job (an fsync or a checkpoint) and has not yet reported
-    /// its result.
+    /// Whether the background thread has a job that it has not reported yet, or will get
+    /// `heldCheckpoint`.
     @exclusivity(unchecked) private var isDiskBusy = false
     /// Whether a disk write or fsync has failed. No further output is sent after that.
     @exclusivity(unchecked) private(set) var hasFailed = false
@@ -57,13 +74,23 @@ final class DiskWriter {
     private var nextDiskFullLog = Instant.start
 
     /// - Parameter wakeup: Wakes the event loop when the disk thread has finished a job.
-    init(_ wal: WriteAheadLog, wakeup: Wakeup) throws(SocketError) {
+    init(_ wal: WriteAheadLog, stateFile: StateFile, joinIDFile: JoinIDFile?, wakeup: Wakeup)
+        throws(SocketError)
+    {
         self.wal = wal
-        reports = Mailbox(capacity: 64, wakeup: wakeup)
-        thread = try DiskThread(directory: wal.directory, reports: reports)
+        self.stateFile = stateFile
+        self.joinIDFile = joinIDFile
+        backgroundThread = try DiskThread(
+            directory: wal.directory, reports: Mailbox(capacity: 64, wakeup: wakeup))
+        commitThread = try DiskThread(
+            directory: wal.directory, reports: Mailbox(capacity: 64, wakeup: wakeup))
     }
 
-    func start(name: String) { thread.start(name: name) }
+    func start(name: String) {
+        isStarted = true
+        backgroundThread.start(name: name)
+        commitThread.start(name: name)
+    }
 
     /// Ends routine fsyncs and checkpoints. The shutdown will not count as clean.
     func halt() { isHalted = true }
@@ -111,15 +138,22 @@ final class DiskWriter {
         }
     }
 
-    /// Syncs the WAL on the node's thread. Returns false and stops the node on failure.
-    private func syncNow() -> Bool {
-        do throws(DataDirectoryError) {
-            try wal.sync()
-            return true
-        } catch {
-            fail(error)
-            return false
+    /// Returns the age of the oldest running disk operation, and fails the disk at `hangTimeout`.
+    /// Call it every second. A long gap restarts the count, since the process may have been paused.
+    func checkProgress(now: Instant) -> Duration {
+        if now - watched.until > Self.hangTimeout / 3 { watched.since = now }
+        watched.until = now
+        let start = min(backgroundThread.stepStart, commitThread.stepStart, now)
+        let age: Duration = now - max(start, watched.since)
+        if age >= Self.hangTimeout, !isHung {
+            isHung = true
+            let seconds = age.components.seconds
+            fail(
+                DataDirectoryError(
+                    description: "a sync in \(stateFile.directory) has not ended after \(seconds) s"
+                ))
         }
+        return age
     }
 
     /// Writes the startup checkpoint before any request is served. This clears the clean-shutdown
@@ -140,7 +174,7 @@ final class DiskWriter {
         repeat {
             wal.beginCheckpoint(checkpoint)
             do throws(DataDirectoryError) {
-                try DiskThread.replaceCheckpoint(checkpoint, in: wal.directory)
+                try DiskThread.replaceCheckpoint(checkpoint, in: wal.directory, progress: {})
                 for serial in freed { wal.delete(serial) }
                 try wal.newFiles.start()
                 wal.endCheckpoint(isWritten: true, now: now)
@@ -157,6 +191,7 @@ final class DiskWriter {
     func nextWork(_ node: borrowing Node, now: Instant) -> Instant {
         guard !isDiskBusy else { return .distantFuture }
         let sync = wal.policy == .batch && wal.hasUnsynced ? nextSync : .distantFuture
+        guard commitJobs == 0 else { return sync }
         if let retry = wal.checkpointRetry { return min(sync, retry) }
         if node.replica.needsCheckpoint(node.context) { return now }
         return min(sync, nextRoutineCheckpoint(node))
@@ -173,13 +208,20 @@ final class DiskWriter {
         handleDiskReports(&node, now: now)
         if wal.isReserveLow { reclaimDiskSpace(&node, now: now) }
         guard !isDiskBusy, !hasFailed, !isHalted else { return }
-        wal.closeSealedFiles()
-        if isCheckpointDue(node, now: now) {
+        if commitJobs == 0, isCheckpointDue(node, now: now), announcedState(node) == nil {
             writeCheckpoint(&node, now: now)
         } else if wal.policy == .batch, wal.hasUnsynced, nextSync <= now {
             nextSync = now + Self.syncInterval
             post(.sync(wal.takeUnsyncedFiles()))
         }
+    }
+
+    /// The latest state among the effects that the server has yet to perform. A checkpoint must
+    /// not precede it, because it may lack the partitions that the older state assigns to the node.
+    private func announcedState(_ node: borrowing Node) -> PersistedNodeState? {
+        let effects = node.context.effects
+        for case .persist(let state) in effects.reversed() { return state }
+        return nil
     }
 
     private func isCheckpointDue(_ node: borrowing Node, now: Instant) -> Bool {
@@ -192,41 +234,64 @@ final class DiskWriter {
     /// Compacts a log file and deletes it before more requests are served. Otherwise a stream of
     /// removals could use up the reserve, and compaction would have no space to work in.
     private func reclaimDiskSpace(_ node: inout Node, now: Instant) {
-        waitForDiskThread(&node, now: now)
+        waitForDiskThreads(&node, now: now)
         guard !hasFailed, !isHalted, wal.isReserveLow, wal.checkpointRetry == nil else { return }
         node.compactForLogSpace(minDeadBytes: 512 << 10)
-        guard node.replica.wantsCheckpoint(node.context) else { return }
-        wal.closeSealedFiles()
+        guard node.replica.wantsCheckpoint(node.context), announcedState(node) == nil else {
+            return
+        }
         writeCheckpoint(&node, now: now)
-        waitForDiskThread(&node, now: now)
+        waitForDiskThreads(&node, now: now)
     }
 
-    private func waitForDiskThread(_ node: inout Node, now: Instant) {
-        while isDiskBusy {
+    /// Blocks until both threads are idle, or the disk is hung.
+    private func waitForDiskThreads(_ node: inout Node, now: Instant) {
+        while isDiskBusy || commitJobs > 0, !isHung {
             usleep(100)
             handleDiskReports(&node, now: now)
+            _ = checkProgress(now: SystemClock.instant())
         }
     }
 
     private func handleDiskReports(_ node: inout Node, now: Instant) {
-        for report in reports.takeAll() {
-            isDiskBusy = false
-            switch report {
-            case .synced(let time):
-                wal.recordSync(time)
-                releaseSyncedReplies()
-                if time > Self.slowSyncThreshold {
-                    node.context.warn("disk-slow", ["sync": .duration(time)])
-                }
-            case .checkpointWritten(let metadataSequence, let nextSerial):
-                node.checkpointWasWritten(metadataSequence)
-                wal.newFiles.removeFiles(before: nextSerial)
-                wal.endCheckpoint(isWritten: restoreNewFileList(), now: now)
-                wal.recheckFreeSpace()
-            case .checkpointPostponed(let error, let isComplete):
-                postponeCheckpoint(after: error, isComplete: isComplete, &node, now: now)
-            case .failed(let error): fail(error)
+        if commitJobs > 0 {
+            for report in commitThread.reports.takeAll() {
+                // A thread skips the jobs after one that fails.
+                if case .failed = report { commitJobs = 0 } else { commitJobs -= 1 }
+                handle(report, &node, now: now)
             }
+            if commitJobs == 0 { endCommit() }
+        }
+        for report in backgroundThread.reports.takeAll() {
+            isDiskBusy = false
+            handle(report, &node, now: now)
+        }
+        let isSyncingLog = wal.policy == .always ? commitJobs > 0 : isDiskBusy
+        if !isSyncingLog { wal.closeSealedFiles() }
+    }
+
+    private func handle(_ report: DiskThread.Report, _ node: inout Node, now: Instant) {
+        switch report {
+        case .synced(let time):
+            wal.recordSync(time)
+            if time > Self.slowSyncThreshold {
+                node.context.warn("disk-slow", ["sync": .duration(time)])
+            }
+        case .listSynced: break
+        case .stateWritten:
+            node.context.metrics.stateWrites = stateFile.writes
+            node.context.metrics.stateSyncs = stateFile.syncs
+        case .keyringWritten(let failure):
+            guard let reason = failure?.description else { return }
+            events.append(.log(LogEvent(.error, "keyring-write-failed", ["reason": .text(reason)])))
+        case .checkpointWritten(let metadataSequence, let nextSerial):
+            node.checkpointWasWritten(metadataSequence)
+            wal.newFiles.removeFiles(before: nextSerial)
+            wal.endCheckpoint(isWritten: restoreNewFileList(), now: now)
+            wal.recheckFreeSpace()
+        case .checkpointPostponed(let error, let isComplete):
+            postponeCheckpoint(after: error, isComplete: isComplete, &node, now: now)
+        case .failed(let error): fail(error)
         }
     }
 
@@ -239,31 +304,32 @@ final class DiskWriter {
         wal.endCheckpoint(isWritten: false, now: now)
         guard !isComplete, wal.newFiles.isValid else { return }
         wal.newFiles.invalidate()
-        do throws(DataDirectoryError) {
-            try WriteAheadLog.sync(wal.directoryDescriptor, in: wal.directory)
-        } catch {
-            fail(error)
-        }
+        post(.syncList(wal.listDescriptors))
     }
 
     /// Rewrites the list if `postponeCheckpoint` has invalidated it. Returns false on failure.
     private func restoreNewFileList() -> Bool {
         guard !wal.newFiles.isValid, !hasFailed else { return true }
         do throws(DataDirectoryError) {
-            try wal.newFiles.start()
+            // A power failure before the sync leaves no valid list, as before this call.
+            try wal.newFiles.start(isSynced: false)
+            post(.syncList(wal.listDescriptors))
         } catch {
             if !error.isTransient { fail(error) }
         }
         return wal.newFiles.isValid
     }
 
-    private func writeCheckpoint(_ node: inout Node, now: Instant) {
+    /// Takes a checkpoint. Both threads must be idle.
+    private func writeCheckpoint(isClosed: Bool = false, _ node: inout Node, now: Instant) {
         nextCheckpoint = now + Self.checkpointInterval
-        // A checkpoint may refer only to records that are already in the WAL. With `--fsync
-        // always`, sync first, so that replies waiting for an fsync do not also wait for the
-        // checkpoint.
-        guard write(&node, now: now), wal.policy != .always || syncNow() else { return }
-        post(checkpointJob(isClosed: false, &node))
+        // A checkpoint may refer only to records and to a topology that are on disk before it.
+        guard write(&node, now: now) else { return }
+        beginCommit()
+        let job = checkpointJob(isClosed: isClosed, &node)
+        guard commitJobs > 0 else { return post(job) }
+        heldCheckpoint = job
+        isDiskBusy = true
     }
 
     private func checkpointJob(isClosed: Bool, _ node: inout Node) -> DiskThread.Job {
@@ -276,7 +342,9 @@ final class DiskWriter {
         return .checkpoint(checkpoint, after: unsynced, removing: removed)
     }
 
-    private func post(_ job: DiskThread.Job) { isDiskBusy = thread.post(job) }
+    private func post(_ job: DiskThread.Job) {
+        isDiskBusy = !hasFailed && backgroundThread.post(job)
+    }
 
     private func makeCheckpoint(isClosed: Bool, _ node: inout Node) -> (
         checkpoint: Checkpoint, freed: [UInt64]
@@ -292,71 +360,104 @@ final class DiskWriter {
     /// disk failure the previous checkpoint stays: a new one would mark durable records as dead in
     /// favour of records that may never have reached the disk. It also stays if there is no space,
     /// and the next start then finds a synced log without the clean-shutdown flag.
+    ///
+    /// The directory is unlocked when the threads have ended, which a hung disk delays beyond this
+    /// call.
     func close(isKilled: Bool, _ node: inout Node, now: Instant) {
-        if !isKilled, write(&node, now: now) {
-            _ = thread.post(checkpointJob(isClosed: !isHalted, &node))
-        }
-        thread.stop()
-        for report in reports.takeAll() {
-            switch report {
-            case .synced: break
-            case .checkpointWritten: wal.endCheckpoint(isWritten: true, now: now)
-            case .checkpointPostponed(let error, let isComplete):
-                postponeCheckpoint(after: error, isComplete: isComplete, &node, now: now)
-            case .failed(let error): fail(error)
+        if isStarted {
+            waitForDiskThreads(&node, now: now)
+            if !isKilled {
+                if let state = announcedState(node) { persist(state, &node, now: now) }
+                writeCheckpoint(isClosed: !isHalted, &node, now: now)
+                waitForDiskThreads(&node, now: now)
             }
         }
+        let unlock: @Sendable () -> Void = { [backgroundThread, commitThread, wal, stateFile] in
+            backgroundThread.stop()
+            commitThread.stop()
+            // The log owns the descriptors that the threads were using.
+            withExtendedLifetime(wal) { stateFile.unlock() }
+        }
+        if !isHung || !WorkerThread.detach("disk-unlock", body: unlock) { unlock() }
     }
 }
 
-/// Group commit for `--fsync always`. Replies are held until their records are synced. During a
-/// slow fsync the node continues to serve requests, and the next fsync covers all of them.
+/// Group commit. Output is held until the state, the keyring and, with `--fsync always`, the
+/// records that precede it are synced. During a commit the node continues to serve requests, and
+/// the next commit covers all of them.
 extension DiskWriter {
+    /// Adds the state to the next commit, in place of any older one.
+    func persist(_ state: PersistedNodeState, _ node: inout Node, now: Instant) {
+        unwritten[.state] = DiskThread.Job.state(state, stateFile, joinIDFile)
+        guard state.id != wal.owner else { return }
+        // The node replaces a member, and does not serve yet. It must create no log file until the
+        // new ID is durable, because a restart refuses the files of another ID.
+        waitForDiskThreads(&node, now: now)
+        beginGroupCommit(&node, now: now)
+        waitForDiskThreads(&node, now: now)
+        wal.owner = state.id
+    }
+
+    func persist(_ keys: KeyringMaterial, in file: KeyringFile) {
+        unwritten[.keyring] = DiskThread.Job.keyring(keys, file)
+    }
+
     /// Returns the offset in a session's output (see `Connection.outputEnd`) up to which replies
     /// may be sent without waiting for an fsync. If there are replies beyond it, the session is
     /// queued for the next fsync.
     func durableOutputEnd(of session: ServerSession) -> UInt64 {
-        guard wal.policy == .always else { return .max }
         let end = session.connection.outputEnd
-        if !wal.hasUnsynced, syncingSessions.isEmpty {
+        guard awaitsSync, !session.hasOnlyPong else {
             session.durableEnd = end
-        } else if session.durableEnd < end, !session.isAwaitingSync {
+            return .max
+        }
+        if session.durableEnd < end, !session.isAwaitingSync {
             session.isAwaitingSync = true
             sessionsAwaitingSync.append(session)
         }
         return session.durableEnd
     }
 
-    /// Whether the WAL has records that no reply may reveal before an fsync.
-    var awaitsSync: Bool { wal.policy == .always && (wal.hasUnsynced || !syncingSessions.isEmpty) }
+    /// Whether the node has records or state that no reply may reveal before an fsync.
+    var awaitsSync: Bool {
+        commitJobs > 0 || !unwritten.isEmpty || hasFailed
+            || (wal.policy == .always && wal.hasUnsynced)
+    }
 
     /// Whether any replies are waiting for an fsync.
     var hasRepliesAwaitingSync: Bool { !sessionsAwaitingSync.isEmpty || !syncingSessions.isEmpty }
 
-    /// Starts the next fsync, unless one is in progress.
+    /// Starts the next commit, unless one is in progress.
     func beginGroupCommit(_ node: inout Node, now: Instant) {
-        guard !sessionsAwaitingSync.isEmpty, syncingSessions.isEmpty, write(&node, now: now) else {
-            return
-        }
+        guard commitJobs == 0, !sessionsAwaitingSync.isEmpty || !unwritten.isEmpty,
+            write(&node, now: now)
+        else { return }
+        beginCommit()
+    }
+
+    private func beginCommit() {
         for session in sessionsAwaitingSync {
             session.isAwaitingSync = false
             syncingSessions.append((session, session.connection.outputEnd))
         }
         sessionsAwaitingSync.removeAll(keepingCapacity: true)
-        // Leave the fsync to the disk thread only if the disk is slow and that thread is idle.
-        // Otherwise sync here: a fast fsync takes no longer than waking the thread, and a busy
-        // thread may be deleting files.
-        if wal.hasUnsynced, !wal.isSyncFast, !isDiskBusy {
-            post(.sync(wal.takeUnsyncedFiles()))
-        } else if !wal.hasUnsynced || syncNow() {
-            releaseSyncedReplies()
+        var jobs = Array(unwritten.values)
+        unwritten = [:]
+        if wal.policy == .always, wal.hasUnsynced { jobs.append(.sync(wal.takeUnsyncedFiles())) }
+        for job in jobs {
+            let isQueued = commitThread.post(job)
+            precondition(isQueued, "the commit thread has refused one of \(jobs.count) jobs")
         }
+        commitJobs = jobs.count
+        if jobs.isEmpty { endCommit() }
     }
 
-    /// Releases the replies covered by the completed fsync. They are sent in this loop iteration.
-    private func releaseSyncedReplies() {
+    /// Releases what has waited for the commit. The replies are sent in this loop iteration.
+    private func endCommit() {
+        if let job = heldCheckpoint.take() { post(job) }
+        guard !hasFailed else { return }
         for (session, end) in syncingSessions {
-            session.durableEnd = end
+            session.durableEnd = max(session.durableEnd, end)
             events.append(.released(session))
         }
         syncingSessions.removeAll(keepingCapacity: true)

@@ -70,16 +70,18 @@ enum DurableFile {
     /// file is deleted to free space and the write is retried.
     static func replaceUsingReserve(
         _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t = 0o644,
-        isSynced: Bool
+        isSynced: Bool, progress: () -> Void = {}
     ) throws(DataDirectoryError) -> UInt64 {
         let reserve = "\(directory)/reserve"
         let syncs: UInt64
         do throws(DataDirectoryError) {
-            syncs = try replace(directory, name, with: bytes, mode: mode, isSynced: isSynced)
+            syncs = try replace(
+                directory, name, with: bytes, mode: mode, isSynced: isSynced, progress: progress)
         } catch {
             // The other thread that writes here may just have deleted the reserve.
             guard unlink(reserve) == 0 || errno == ENOENT else { throw error }
-            syncs = try replace(directory, name, with: bytes, mode: mode, isSynced: isSynced)
+            syncs = try replace(
+                directory, name, with: bytes, mode: mode, isSynced: isSynced, progress: progress)
         }
         var status = stat()
         let size = bytes.count + 64 << 10
@@ -96,9 +98,12 @@ enum DurableFile {
     }
 
     /// Atomically replaces a file and returns the number of fsync calls made.
+    ///
+    /// - Parameter progress: Called between the steps that wait for the disk.
     @discardableResult
     static func replace(
-        _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t, isSynced: Bool
+        _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t, isSynced: Bool,
+        progress: () -> Void = {}
     ) throws(DataDirectoryError) -> UInt64 {
         let path = "\(directory)/\(name)"
         let temporary = path + ".tmp"
@@ -110,6 +115,7 @@ enum DurableFile {
         var syncs: UInt64 = 0
         var isDurable = isWritten
         if isWritten, isSynced {
+            progress()
             isDurable = fsync(descriptor) == 0
             syncs += 1
         }
@@ -125,7 +131,9 @@ enum DurableFile {
             throw DataDirectoryError.system("rename", temporary)
         }
         if isSynced {
+            progress()
             try sync(directory)
+            progress()
             syncs += 1
         }
         return syncs

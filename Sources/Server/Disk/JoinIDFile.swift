@@ -4,7 +4,8 @@ import GrepvineReplication
 /// The `join-id` file of a data directory, which holds the `--join-id` under which the node was
 /// last a member. It distinguishes a restart by a supervisor from a new start by an operator
 /// (docs/design/membership.md).
-struct JoinIDFile {
+final class JoinIDFile: @unchecked Sendable {
+    // Sendable: after startup only one disk thread uses this object.
     private static let name = "join-id"
     private let directory: String
     private let id: [UInt8]
@@ -24,9 +25,10 @@ struct JoinIDFile {
 
     /// Records the join ID if the node is a member. `state` must be on disk already, or a crash
     /// would make a node that has never joined look like one that has left.
-    mutating func record(_ state: PersistedNodeState) throws(DataDirectoryError) {
+    func record(_ state: PersistedNodeState, progress: () -> Void = {}) throws(DataDirectoryError) {
         guard !isRecorded, state.isMember else { return }
-        _ = try DurableFile.replaceUsingReserve(directory, Self.name, with: id, isSynced: true)
+        _ = try DurableFile.replaceUsingReserve(
+            directory, Self.name, with: id, isSynced: true, progress: progress)
         isRecorded = true
     }
 }

@@ -22,10 +22,10 @@ struct KeyringFile {
         return content
     }
 
-    func write(_ content: KeyringMaterial) throws(DataDirectoryError) {
+    func write(_ content: KeyringMaterial, progress: () -> Void = {}) throws(DataDirectoryError) {
         try DurableFile.replace(
             directory, Self.name, with: Self.encode(content), mode: 0o600,
-            isSynced: fsync != .off)
+            isSynced: fsync != .off, progress: progress)
     }
 
     /// Encodes the file: magic bytes, SHA-256 of the body, and the keyring in its wire format.

@@ -52,13 +52,20 @@ final class NewFileList {
     }
 
     /// Replaces the list of the previous boot, or an invalidated one, once a checkpoint is durable.
-    func start() throws(DataDirectoryError) {
+    func start(isSynced: Bool = true) throws(DataDirectoryError) {
         try DurableFile.replace(
-            directory, Self.fileName, with: encoded, mode: 0o644, isSynced: true)
+            directory, Self.fileName, with: encoded, mode: 0o644, isSynced: isSynced)
         let file = open(path, O_WRONLY | O_CLOEXEC)
+        // A list that `add` cannot extend must not stay.
+        defer { if !isValid { unlink(path) } }
         guard file >= 0 else { throw DataDirectoryError.system("open", path) }
-        if let descriptor { close(descriptor) }
-        (descriptor, isValid) = (file, true)
+        if let descriptor {
+            // The number must stay valid, because a disk thread may be about to sync it.
+            defer { close(file) }
+            guard dup2(file, descriptor) >= 0 else { throw DataDirectoryError.system("open", path) }
+            _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+        }
+        (descriptor, isValid) = (descriptor ?? file, true)
     }
 
     /// Adds a file and overwrites the list in place, without syncing it. Returns false on failure.

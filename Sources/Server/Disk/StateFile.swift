@@ -33,7 +33,8 @@ package struct DataDirectoryError: Error, CustomStringConvertible, Sendable {
 /// The `state` file of a data directory, which stores the node's ID, boot epoch and topology and is
 /// replaced atomically. This object also locks the directory, so that two processes cannot run as
 /// the same node.
-final class StateFile {
+final class StateFile: @unchecked Sendable {
+    // Sendable: one thread writes at a time, and the counters are read only between writes.
     let directory: String
     private let lock: Int32
     private(set) var writes: UInt64 = 0
@@ -79,12 +80,12 @@ final class StateFile {
                 + " create` with that release, and `grepvine restore` into a new cluster")
     }
 
-    func write(_ state: PersistedNodeState) throws(DataDirectoryError) {
+    func write(_ state: PersistedNodeState, progress: () -> Void = {}) throws(DataDirectoryError) {
         let bytes = Self.encode(state)
         // A vote that is lost in a power failure could lead to two topologies for one epoch.
         // The topology holds the hashes of passwords and tokens.
         syncs += try DurableFile.replaceUsingReserve(
-            directory, "state", with: bytes, mode: 0o600, isSynced: true)
+            directory, "state", with: bytes, mode: 0o600, isSynced: true, progress: progress)
         writes += 1
     }
 

@@ -9,8 +9,7 @@ import GrepvineTransport
 
 /// The write-ahead log (WAL): one file per store segment, in the data directory's `records/`. The
 /// node's thread writes appended records before it sends anything that depends on them.
-/// `DiskThread` does the fsyncs, except that with the `always` policy the node's thread may sync
-/// directly.
+/// After startup, a `DiskThread` does the fsyncs.
 final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     // Sendable: after startup only the node's thread uses this object.
     let directory: String
@@ -25,7 +24,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     /// Descriptors of complete files, which stay open until the running sync has ended.
     private var pendingClose: [Int32] = []
     /// Descriptor of the directory, which must be synced after a file is created.
-    let directoryDescriptor: Int32
+    private let directoryDescriptor: Int32
     private var hasNewFiles = false
     let newFiles: NewFileList
     private let reserve: DiskReserve
@@ -50,8 +49,6 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private var syncedEnd: LogPosition?
     private var bytesWritten: UInt64 = 0
     private var syncs = LatencyHistogram()
-    /// Exponentially weighted moving average of the fsync latency (weight 1/2).
-    private var averageSyncTime = Duration.zero
 
     static let checkpointFileName = "checkpoint"
 
@@ -206,6 +203,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     var isOutOfDescriptors: Bool { allocationFailure?.reason.isOutOfDescriptors == true }
 
+    /// Syncs on the calling thread, because only the loading of the log patches files.
     func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool {
         let file = open(path(serial), O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return false }
@@ -288,8 +286,11 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
             pendingClose += complete.compactMap { descriptors.removeValue(forKey: $0) }
         }
         return unsynced.sorted().compactMap { descriptors[$0] }
-            + (hasNewFiles ? [newFiles.descriptor, directoryDescriptor].compactMap { $0 } : [])
+            + (hasNewFiles ? listDescriptors : [])
     }
+
+    /// The descriptors to sync after a change to the list of new files.
+    var listDescriptors: [Int32] { [newFiles.descriptor, directoryDescriptor].compactMap { $0 } }
 
     /// Whether so many log files are open that the complete ones should be synced and closed now.
     var hasTooManyOpenFiles: Bool { descriptors.count > 64 }
@@ -312,11 +313,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     func recordSync(_ time: Duration) {
         syncedEnd = syncingEnd
         syncs.record(time)
-        averageSyncTime = (averageSyncTime + time) / 2
     }
-
-    /// Whether an fsync currently takes no longer than passing the job to the disk thread would.
-    var isSyncFast: Bool { averageSyncTime < .microseconds(500) }
 
     var metrics: DiskMetrics {
         let free = reserve.freeBytes ?? 0

@@ -294,11 +294,7 @@ extension Server {
         let before = vault.ring
         if let event = vault.perform(effect) { node.handle(.keyring(event), at: now) }
         guard vault.ring != before, let keyringFile else { return }
-        do throws(DataDirectoryError) {
-            try keyringFile.write(vault.content)
-        } catch {
-            logEvent(.error, "keyring-write-failed", ["reason": .text("\(error)")])
-        }
+        disk?.persist(vault.content, in: keyringFile)
     }
 
     func logKeyring(_ ring: KeyringMetadata, isFromFile: Bool) {

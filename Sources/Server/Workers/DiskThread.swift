@@ -2,15 +2,20 @@ import Glibc
 import GrepvineDistCore
 import GrepvineReplication
 import GrepvineTransport
+import Synchronization
 
-/// Worker thread for blocking disk I/O. It syncs write-ahead log files, writes checkpoints and
-/// deletes the files that a checkpoint makes obsolete.
+/// Worker thread for blocking disk I/O. It syncs write-ahead log files, writes the node's state and
+/// checkpoints, and deletes the files that a checkpoint makes obsolete.
 final class DiskThread: @unchecked Sendable {
-    // Sendable: all state is immutable except `worker`, which only the node's thread uses, and
+    // Sendable: all state is immutable except `worker`, which only `start` and `stop` use, and
     // `obsolete`, which only the disk thread uses.
     /// A request from the node's thread to the disk thread.
     enum Job: Sendable {
         case sync([Int32])
+        /// Syncs the list of new files and its directory, but no records.
+        case syncList([Int32])
+        case state(PersistedNodeState, StateFile, JoinIDFile?)
+        case keyring(KeyringMaterial, KeyringFile)
         /// Syncs the `after` files and writes the checkpoint. The `removing` files are closed, and
         /// deleted once this checkpoint or a later one is written.
         case checkpoint(
@@ -19,18 +24,23 @@ final class DiskThread: @unchecked Sendable {
 
     private let directory: String
     private let jobs: Mailbox<Job>
-    private let reports: Mailbox<Report>
+    let reports: Mailbox<Report>
     private var worker: WorkerThread?
     /// Serial numbers of the log files to delete after the next checkpoint that is written.
     private var obsolete: [UInt64] = []
     private let write: Writer
+    private let stepStartTime = Atomic<Int64>(Int64.max)
 
     typealias Writer =
-        @Sendable (Checkpoint, _ directory: String) throws(DataDirectoryError) -> Void
+        @Sendable (Checkpoint, _ directory: String, _ progress: () -> Void)
+        throws(DataDirectoryError) -> Void
 
     /// The result of a job, sent back to the node's thread.
     enum Report: Sendable {
         case synced(Duration)
+        case listSynced
+        case stateWritten
+        case keyringWritten(failure: DataDirectoryError?)
         /// A checkpoint is now durable. It includes the node's metadata records (logged state other
         /// than keys and values) up to this sequence number, and the log files below `nextSerial`.
         case checkpointWritten(metadataSequence: UInt64, nextSerial: UInt64)
@@ -46,21 +56,30 @@ final class DiskThread: @unchecked Sendable {
         self.write = write
         self.directory = directory
         self.reports = reports
-        jobs = Mailbox(capacity: 2, wakeup: try Wakeup())
+        jobs = Mailbox(capacity: 3, wakeup: try Wakeup())
     }
 
-    static func replaceCheckpoint(_ checkpoint: Checkpoint, in directory: String)
+    static func replaceCheckpoint(
+        _ checkpoint: Checkpoint, in directory: String, progress: () -> Void
+    )
         throws(DataDirectoryError)
     {
         try DurableFile.replace(
             directory, WriteAheadLog.checkpointFileName,
-            with: checkpoint.encoded(checksum: WriteAheadLog.checksum), mode: 0o644, isSynced: true)
+            with: checkpoint.encoded(checksum: WriteAheadLog.checksum), mode: 0o644, isSynced: true,
+            progress: progress)
     }
 
     func start(name: String) { worker = WorkerThread("\(name)-disk") { self.run() } }
 
-    /// Queues a job for the disk thread. The caller must wait for the job's `Report` before posting
-    /// the next one.
+    /// When the running sync, write or deletion began; the distant future if the thread is idle.
+    var stepStart: Instant { Instant(nanoseconds: stepStartTime.load(ordering: .relaxed)) }
+
+    private func beginStep() {
+        stepStartTime.store(SystemClock.instant().nanoseconds, ordering: .relaxed)
+    }
+
+    /// Queues a job for the disk thread. At most three jobs may be without a `Report`.
     func post(_ job: Job) -> Bool { jobs.post(job) }
 
     /// Finishes the queued jobs and joins the thread.
@@ -85,25 +104,51 @@ final class DiskThread: @unchecked Sendable {
         }
     }
 
+    private func sync(_ files: [Int32]) throws(DataDirectoryError) {
+        for file in files {
+            try WriteAheadLog.sync(file, in: directory)
+            beginStep()
+        }
+    }
+
     private func perform(_ job: Job) throws(DataDirectoryError) -> Report {
+        beginStep()
+        defer { stepStartTime.store(Int64.max, ordering: .relaxed) }
         switch job {
         case .sync(let files):
             let start = SystemClock.now().instant
-            for file in files { try WriteAheadLog.sync(file, in: directory) }
+            try sync(files)
             return .synced(SystemClock.now().instant - start)
+        case .syncList(let files):
+            try sync(files)
+            return .listSynced
+        case .state(let state, let file, let joinIDFile):
+            try file.write(state, progress: beginStep)
+            try joinIDFile?.record(state, progress: beginStep)
+            return .stateWritten
+        case .keyring(let keys, let file):
+            do throws(DataDirectoryError) {
+                try file.write(keys, progress: beginStep)
+                return .keyringWritten(failure: nil)
+            } catch {
+                return .keyringWritten(failure: error)
+            }
         case .checkpoint(let checkpoint, let files, let removed):
-            for file in files { try WriteAheadLog.sync(file, in: directory) }
+            try sync(files)
             for (serial, descriptor) in removed {
                 if let descriptor { close(descriptor) }
                 obsolete.append(serial)
             }
             do throws(DataDirectoryError) {
-                try write(checkpoint, directory)
+                try write(checkpoint, directory, beginStep)
             } catch {
                 guard error.isTransient else { throw error }
                 return .checkpointPostponed(error, isComplete: checkpoint.isComplete)
             }
-            for serial in obsolete { unlink("\(directory)/\(SegmentFileFormat.name(serial))") }
+            for serial in obsolete {
+                unlink("\(directory)/\(SegmentFileFormat.name(serial))")
+                beginStep()
+            }
             obsolete = []
             return .checkpointWritten(
                 metadataSequence: checkpoint.metadataSequence, nextSerial: checkpoint.nextSerial)

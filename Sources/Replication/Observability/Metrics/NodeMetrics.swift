@@ -34,6 +34,8 @@ package struct DiskMetrics: Sendable {
     package var written: UInt64 = 0
     /// The duration of each fsync.
     package var syncs = LatencyHistogram()
+    /// How long the oldest running fsync has taken so far; zero if none is running.
+    package var syncAge = Duration.zero
     /// The error that currently prevents creating a log file; nil if there is none.
     package var fullReason: String?
     /// Whether the limit on open files prevents it instead.
