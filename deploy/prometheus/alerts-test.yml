@@ -561,6 +561,22 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: grepvine_disk_sync_age_seconds{cluster="c", instance="a"}
+        values: 0 0 20 stale
+      - series: grepvine_disk_sync_age_seconds{cluster="c", instance="b"}
+        values: 1x10
+    alert_rule_test:
+      - {alertname: GrepvineDiskStalled, eval_time: 1m, exp_alerts: []}
+      - alertname: GrepvineDiskStalled
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, instance: a}
+            exp_annotations:
+              summary: A disk sync on a had not ended after 20 s.
+              runbook_url: docs/operations/troubleshooting.md#grepvinediskstalled
+
+  - interval: 1m
+    input_series:
       - series: grepvine_tls_certificate_expiry_time_seconds{cluster="c", instance="a"}
         values: 1814670x20
       - series: grepvine_tls_certificate_expiry_time_seconds{cluster="c", instance="b"}

@@ -305,6 +305,15 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left."
           runbook_url: docs/operations/troubleshooting.md#grepvinediskspacelow
 
+      # A node exits when a sync has taken 30 seconds, so one sample must be enough.
+      - alert: GrepvineDiskStalled
+        expr: max_over_time(grepvine_disk_sync_age_seconds[5m]) >= 5
+        labels:
+          severity: warning
+        annotations:
+          summary: "A disk sync on {{ $labels.instance }} had not ended after {{ $value }} s."
+          runbook_url: docs/operations/troubleshooting.md#grepvinediskstalled
+
       - alert: GrepvineSlowDisk
         expr: histogram_quantile(0.99, rate(grepvine_disk_sync_duration_seconds_bucket[5m])) > 0.5
         for: 10m
