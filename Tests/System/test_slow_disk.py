@@ -61,9 +61,8 @@ def test_a_long_checkpoint_that_progresses_is_no_failure(new_cluster, slow_disk,
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("policy", ["batch", "always"])
-def test_ping_and_gossip_are_answered_during_a_join(new_cluster, slow_disk, switch, policy):
-    cluster = new_cluster("--fsync", policy)
+def test_ping_and_gossip_are_answered_during_a_join(new_cluster, slow_disk, switch):
+    cluster = new_cluster()
     peer, _ = cluster.start(2)
     [node] = cluster.start(1, **slow_disk(3))
     switch.touch()

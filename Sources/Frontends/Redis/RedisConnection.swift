@@ -130,11 +130,6 @@ package final class RedisConnection {
 
     package var isIdle: Bool { queue.isEmpty && pendingCommand == nil && !coldValueWait.isWaiting }
 
-    /// True if the last command was PING, and no reply is outstanding.
-    package var hasAnsweredPing: Bool {
-        isIdle && RESPCommandSpec.table[lastCommand].name == "ping"
-    }
-
     /// True if a command has started but is not fully submitted.
     package var isMidCommand: Bool { pendingCommand != nil }
 

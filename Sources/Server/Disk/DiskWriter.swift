@@ -49,6 +49,9 @@ final class DiskWriter {
     @exclusivity(unchecked) private var unwritten: [SmallFile: DiskThread.Job] = [:]
     /// The jobs of the running commit that have not been reported yet.
     @exclusivity(unchecked) private var commitJobs = 0
+    /// The cluster settings in the latest state, in the running commit and on disk.
+    private var settings:
+        (latest: ClusterSettings?, committing: ClusterSettings?, durable: ClusterSettings?)
     /// A checkpoint that depends on the running commit.
     private var heldCheckpoint: DiskThread.Job?
     /// The period in which `checkProgress` has been called without a long gap.
@@ -279,6 +282,7 @@ final class DiskWriter {
             }
         case .listSynced: break
         case .stateWritten:
+            settings.durable = settings.committing
             node.context.metrics.stateWrites = stateFile.writes
             node.context.metrics.stateSyncs = stateFile.syncs
         case .keyringWritten(let failure):
@@ -389,6 +393,7 @@ extension DiskWriter {
     /// Adds the state to the next commit, in place of any older one.
     func persist(_ state: PersistedNodeState, _ node: inout Node, now: Instant) {
         unwritten[.state] = DiskThread.Job.state(state, stateFile, joinIDFile)
+        settings.latest = state.topology?.settings
         guard state.id != wal.owner else { return }
         // The node replaces a member, and does not serve yet. It must create no log file until the
         // new ID is durable, because a restart refuses the files of another ID.
@@ -407,7 +412,7 @@ extension DiskWriter {
     /// queued for the next fsync.
     func durableOutputEnd(of session: ServerSession) -> UInt64 {
         let end = session.connection.outputEnd
-        guard awaitsSync, !session.hasOnlyPong else {
+        guard awaitsSync, dependsOnCommit(session) else {
             session.durableEnd = end
             return .max
         }
@@ -416,6 +421,13 @@ extension DiskWriter {
             sessionsAwaitingSync.append(session)
         }
         return session.durableEnd
+    }
+
+    /// Only peers and Swift clients rely on this node's votes and epoch. Other clients rely on its
+    /// records, and on the settings and users that they have changed.
+    private func dependsOnCommit(_ session: ServerSession) -> Bool {
+        session.frontend == .rpc || wal.policy == .always || hasFailed
+            || settings.durable != settings.latest
     }
 
     /// Whether the node has records or state that no reply may reveal before an fsync.
@@ -442,7 +454,7 @@ extension DiskWriter {
         }
         sessionsAwaitingSync.removeAll(keepingCapacity: true)
         var jobs = Array(unwritten.values)
-        unwritten = [:]
+        (unwritten, settings.committing) = ([:], settings.latest)
         if wal.policy == .always, wal.hasUnsynced { jobs.append(.sync(wal.takeUnsyncedFiles())) }
         for job in jobs {
             let isQueued = commitThread.post(job)

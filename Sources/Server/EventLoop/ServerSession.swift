@@ -142,14 +142,6 @@ final class ServerSession {
         }
     }
 
-    /// Whether the output is just the reply to a Redis PING, which depends on nothing on disk.
-    var hasOnlyPong: Bool {
-        guard let resp, connection.output.readable.elementsEqual("+PONG\r\n".utf8) else {
-            return false
-        }
-        return resp.hasAnsweredPing
-    }
-
     var frontend: Frontend { resp != nil ? .resp : http != nil ? .http : .rpc }
 
     /// Whether the client's next request waits for the node to have capacity.
