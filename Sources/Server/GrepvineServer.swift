@@ -41,6 +41,8 @@ public final class GrepvineServer: @unchecked Sendable {
         /// A shutdown as the configuration says.
         case shutDown
         case kill
+        /// `NodeEffect.rejoin` of the given boot, deferred until its other effects are performed.
+        case rejoin([Address], UInt64)
         case resolved(NodeID, Address, SocketAddress?)
         case resolvedGossipHost(Address, SocketAddress?)
         case resolvedSeed(Address, [Address])
@@ -351,6 +353,8 @@ public final class GrepvineServer: @unchecked Sendable {
             switch command {
             case .stop: beginShutdown()
             case .shutDown: shutDownAsConfigured()
+            case .rejoin(let addresses, let boot):
+                if boot == node.context.bootEpoch { rejoin(through: addresses) }
             case .kill: (isKilled, stopDeadline) = (true, now.instant)
             case .resolved(let peer, let address, let found): handleResolved(peer, address, found)
             case .resolvedGossipHost(let host, let found): handleResolved(gossipHost: host, found)
@@ -731,6 +735,7 @@ extension Server {
             markDirty(session)
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
+        case .rejoin(let addresses): _ = commands.post(.rejoin(addresses, node.context.bootEpoch))
         case .shutDown:
             hasLeft = true
             beginShutdown()
@@ -929,7 +934,7 @@ extension Server {
     /// The time between batches. The node's periodic work wakes the event loop that often.
     private static let spanInterval = Duration.milliseconds(100)
 
-    private func startTracing() {
+    func startTracing() {
         guard configuration.spanSink != nil else { return }
         node.context.startTracing(seed: NodeID.random().high) { SystemClock.instant() }
     }
@@ -941,7 +946,7 @@ extension Server {
     }
 
     /// Ends the open spans and hands over all of them, because the node stops.
-    private func stopTracing() {
+    func stopTracing() {
         node.context.spans.endAll()
         if node.context.spans.finishedCount > 0 { deliverSpans() }
     }

@@ -26,8 +26,9 @@ public struct GrepvineServerConfiguration: Sendable {
     public var dataDirectory: String?
     /// When the write-ahead log is synced to disk. The default is `batch`.
     public var fsync = NodeSyncPolicy.batch
-    /// The way in which the node shuts down when its task is cancelled. The default is `stop`.
-    public var shutdown = GrepvineShutdown.stop
+    /// The way in which the node shuts down when its task is cancelled. With the default, nil, a
+    /// node with a data directory stops, and one without leaves within 25 seconds.
+    public var shutdown: GrepvineShutdown?
     /// The destinations of the node's logs and metrics, which the node's thread calls. Without a
     /// logger the node logs to standard error. Clients from `makeClient` inherit the hooks.
     public var hooks = GrepvineHooks()

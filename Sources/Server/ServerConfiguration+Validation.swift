@@ -115,7 +115,8 @@ extension ServerConfiguration {
         try check(
             "node.rebalance.concurrency", rebalance.concurrency, ClusterSetting.concurrencyRange)
         try check(
-            "node.rebalance.autoRemoveAfter", rebalance.autoRemoveAfter,
+            "node.rebalance.autoRemoveAfter",
+            rebalance.autoRemoveAfter.duration(isDisposable: false),
             ClusterSetting.removalDelayRange)
         try check("grepThreads", grepThreads, Self.grepThreadsRange)
         try check("maxConnections", maxConnections, Self.connectionsRange)

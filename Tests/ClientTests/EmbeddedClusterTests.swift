@@ -37,7 +37,7 @@ struct EmbeddedClusterTests {
         }
     }
 
-    @Test("nodes whose tasks are cancelled together hand over in turn, and the last ones stop")
+    @Test("nodes whose tasks are cancelled together hand over their partitions")
     func leaveOnShutdown() async throws {
         try await withTestCluster(nodes: 1) {
             $0.node.replicas = 1
@@ -62,6 +62,42 @@ struct EmbeddedClusterTests {
         }
     }
 
+    @Test("replacing every instance three times over loses no key and fails no request")
+    func redeployment() async throws {
+        var configuration = ServerConfiguration()
+        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.hooks.logger = GrepvineClosureLogger { _ in }
+        var instances: [(server: Server, task: Task<Void, any Error>)] = []
+        defer { for instance in instances { instance.server.stop() } }
+        func start(_ number: Int) async throws {
+            configuration.node.name = "instance-\(number)"
+            configuration.node.seeds = instances.map(\.server.address)
+            let server = try Server(configuration)
+            instances.append((server, Task { try await server.run() }))
+            try await server.whenReady()
+        }
+        for number in 0..<3 { try await start(number) }
+        let client = try instances[2].server.makeClient()
+        try await fill(client)
+        let load = Task {
+            for count in Int64(1)... {
+                try await client.set("latest", "\(count)")
+                #expect(try await client.increment("count") == count)
+                #expect(try await client.get("latest")?.text == "\(count)")
+            }
+        }
+        defer { load.cancel() }
+        for number in 3..<12 {
+            try await start(number)
+            let old = instances.removeFirst()
+            old.task.cancel()
+            try await old.task.value
+        }
+        load.cancel()
+        await #expect(throws: CancellationError.self) { try await load.value }
+        #expect(try await client.get(Self.keys).count == Self.keys.count)
+    }
+
     @Test("a node that cannot leave on shutdown logs the reason and stops")
     func leaveFails() async throws {
         let events = Journal<GrepvineLogEvent>()
@@ -70,7 +106,7 @@ struct EmbeddedClusterTests {
         configuration.shutdown = .leave(timeout: .seconds(600))
         configuration.hooks.logger = GrepvineClosureLogger { events.add($0) }
         try await withServer(configuration) { _ in }
-        #expect(events.all.map(\.name).suffix(2) == ["leave-failed", "stopped"])
+        #expect(events.all.map(\.name).suffix(2) == ["leave-skipped", "stopped"])
     }
 
     @Test("persistent nodes keep their data when all are killed")

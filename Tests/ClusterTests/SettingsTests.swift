@@ -49,6 +49,7 @@ extension ClusterTests {
                 ("repair.purge", "7s", .flag), ("auto.join", "off", .environment),
                 ("auto.remove_after", "9m", .file), ("rebalance.bandwidth", "7m", .flag),
                 ("rebalance.concurrency", "3", .environment),
+                ("auto.remove_quorum", "any", .flag), ("leave.timeout", "9s", .environment),
                 ("grep.index", "off", .flag), ("grep.max_bytes", "3g", .environment),
                 ("tracking.memory", "3m", .flag), ("journal.memory", "2m", .file),
                 ("journal.retention", "9m", .environment), ("client.memory", "96m", .flag),

@@ -122,7 +122,7 @@ struct ArgumentParsingTests {
             for setting in command.settings {
                 let texts =
                     switch setting.kind {
-                    case .duration: numbers
+                    case .duration, .keyword(_, or: .duration): numbers
                     case .bytes: sizes
                     case .integer: ["9223372036854775808", "-9223372036854775809"]
                     default: [String]()

@@ -15,6 +15,7 @@ struct FlagTests {
         case .bytes(let range): [ByteSizeFormat.text(range.upperBound)]
         case .duration(let range): [DurationFormat.text(range.upperBound)]
         case .choice(let words): words
+        case .keyword(let words, let kind): words + samples(of: kind)
         case .percentage: ["1%"]
         case .address: ["a:1"]
         case .secretKey: [String(repeating: "a1", count: 32)]

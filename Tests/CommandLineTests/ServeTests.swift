@@ -31,6 +31,7 @@ struct ServeTests {
             "--repair-scrub", "12h",
             "--hints-memory", "3m", "--hints-memory-per-node", "2m", "--hints-age", "7h",
             "--repair-purge", "1m", "--auto-join", "off", "--auto-remove-after", "10m",
+            "--auto-remove-quorum", "any", "--leave-timeout", "9s",
             "--rebalance-bandwidth", "5m", "--rebalance-concurrency", "3",
             "--ingest-max-body", "3m", "--ingest-max-idempotent", "2m", "--ingest-rate", "7",
             "--ingest-key-window", "5m", "--mcp-write", "--value-compression", "always",
@@ -70,7 +71,9 @@ struct ServeTests {
         #expect(server.maxConnections == 9)
         #expect(server.grepThreads == 5)
         #expect(!server.node.rebalance.autoJoin)
-        #expect(server.node.rebalance.autoRemoveAfter == .seconds(600))
+        #expect(server.node.rebalance.autoRemoveAfter == .after(.seconds(600)))
+        #expect(server.node.rebalance.autoRemoveQuorum == .any)
+        #expect(server.shutdown == .leave(timeout: .seconds(9)))
         #expect(server.node.rebalance.bandwidth == 5 << 20)
         #expect(server.node.rebalance.concurrency == 3)
         #expect(server.clientTimeout == .seconds(3))

@@ -200,6 +200,6 @@ struct TopologyDraftTests {
         #expect(initialTopology(members).council == [2, 6, 7].map(node))
         (members[4].zone, members[5].zone) = ("b", "c")
         #expect(Set(initialTopology(members).council) == Set([2, 3, 4, 5, 6].map(node)))
-        #expect(initialTopology(Array(members[..<4])).council == [2, 3].map(node))
+        #expect(initialTopology(Array(members[..<4])).council == [2, 3, 1].map(node))
     }
 }

@@ -30,7 +30,7 @@ struct NodeStructureTests {
             // These wait for requests that other components run, or check reachability themselves.
             "ingest", "jobs", "access", "transactions", "orphanChunks",
             // These exchange messages periodically, and a lost one is repeated or times out.
-            "tracker", "holders", "tombstoneGC", "clockSync", "register",
+            "tracker", "holders", "tombstoneGC", "clockSync", "register", "splitBrain",
         ],
         "sessionClosed": [
             // These finish their requests without the client; the runtime discards the replies.
@@ -38,7 +38,7 @@ struct NodeStructureTests {
             "atomicCommands",
             // These serve only nodes.
             "holders", "journalService", "handoff", "antiEntropy", "recovery", "tombstoneGC",
-            "clockSync", "formation", "register", "promiseResolver", "orphanChunks",
+            "clockSync", "formation", "register", "promiseResolver", "orphanChunks", "splitBrain",
         ],
     ]
 

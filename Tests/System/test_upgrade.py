@@ -95,7 +95,8 @@ def test_no_request_fails_and_no_write_is_lost_in_an_upgrade_and_a_downgrade(new
         restart(first, old)
         for node in first, second, third:
             restart(node, BINARY)
-        wait_until("a new node has joined", cluster.add(1)[0].is_ready)
+        [new] = cluster.add(1)
+        wait_until("a new node has joined", lambda: "topology-adopted" in new.log())
         assert_old_command_line_works("while partitions move")
         cluster.await_healthy()
         load.use(cluster.members)

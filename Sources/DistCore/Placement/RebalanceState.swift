@@ -54,6 +54,9 @@ package struct RebalanceState: Hashable, Sendable {
     /// The partitions in which, after a removal, half or more of the established owners may lack a
     /// write acknowledged at QUORUM, and how many owners that may be (rule M5).
     package var staleOwners: [Partition: Int] = [:]
+    /// The partitions that a cache has emptied after losing their owners, each with a timestamp
+    /// above all of its earlier versions (rule M7).
+    package var resets: [Partition: HybridTimestamp] = [:]
     package var plan: RebalancePlan?
 
     package init() {}

@@ -254,6 +254,15 @@ extension Topology {
         (plan?.target ?? owners)[partition].map { members[Int($0)].id }
     }
 
+    /// The number of partitions that have yet to move to a member.
+    package func incomingPartitions(of node: NodeID) -> Int {
+        guard let target = plan?.target, let position = position(of: node) else { return 0 }
+        return Partition.all.count {
+            target.contains(position, in: $0)
+                && (!owners.contains(position, in: $0) || move(of: $0)?.destination == node)
+        }
+    }
+
     /// The next move that brings the partition closer to its target. Nil if it is there and its
     /// owners have caught up after a removal, or if a move is in its joint phase.
     package func nextMove(of partition: Partition) -> PartitionMove? {
@@ -322,7 +331,13 @@ extension Topology {
     /// enough that it has a majority without any one of them.
     package var council: [NodeID] {
         var candidates = members.filter { $0.state == .active }
-        if candidates.isEmpty { candidates = members }
+        if candidates.isEmpty { candidates = members.filter { $0.state == .joining } }
+        if candidates.isEmpty {
+            candidates = members
+        } else if candidates.count < Self.maxCouncilSize, candidates.count.isMultiple(of: 2) {
+            // One more voter lets the council survive one more failure during a leave.
+            candidates += members.filter { $0.state == .leaving }.prefix(1)
+        }
         var chosen: [Member] = []
         func overlap(_ member: Member) -> (Int, Int) {
             (chosen.count { $0.zone == member.zone }, chosen.count { $0.host == member.host })
@@ -386,6 +401,10 @@ extension ByteWriter {
         }
         write(UInt64(state.changedAt.count))
         for epoch in state.changedAt { write(epoch) }
+        for (partition, limit) in state.resets.sorted(by: { $0.key < $1.key }) {
+            write(partition.number)
+            write(limit.rawValue)
+        }
         guard let plan = state.plan else { return }
         write(UInt64(state.staleOwners.count))
         for (partition, count) in state.staleOwners.sorted(by: { $0.key < $1.key }) {

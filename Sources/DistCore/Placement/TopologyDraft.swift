@@ -11,6 +11,7 @@ package struct TopologyDraft {
     package private(set) var moves: [Partition: PartitionMove]
     /// For each partition, the most owners that may lack a write acknowledged at QUORUM.
     private var staleOwners: [Int]
+    private var resets: [Partition: HybridTimestamp]
     private var goal: Goal
 
     private enum Goal {
@@ -22,7 +23,7 @@ package struct TopologyDraft {
         self.base = base
         (replicas, settings, members) = (base.replicas, base.settings, base.members)
         owners = Partition.all.map(base.establishedOwners)
-        moves = base.rebalance.moves
+        (moves, resets) = (base.rebalance.moves, base.rebalance.resets)
         staleOwners = Partition.all.map(base.maxStaleOwners)
         goal = .unchanged
     }
@@ -65,6 +66,12 @@ package struct TopologyDraft {
         for index in owners.indices { owners[index].removeAll { $0 == member } }
     }
 
+    /// Gives up the records of a partition that has lost owners, so that none of the remaining ones
+    /// is stale (rule M7).
+    package mutating func reset(_ partition: Partition, upTo limit: HybridTimestamp) {
+        (resets[partition], staleOwners[Int(partition.number)]) = (limit, 0)
+    }
+
     /// Cancels all moves, and plans towards a balanced placement on the members that stay.
     package mutating func replan() {
         moves = [:]
@@ -91,7 +98,7 @@ package struct TopologyDraft {
         let epoch = epoch ?? base.epoch + 1
         let members = members.sorted { $0.id < $1.id }
         var (owners, state) = (owners, RebalanceState())
-        state.moves = moves
+        (state.moves, state.resets) = (moves, resets)
         state.staleOwners = excessStaleOwners
         state.plan = plan(members, owners: &owners, stale: state.staleOwners, epoch: epoch)
         state.changedAt = Partition.all.map { partition in

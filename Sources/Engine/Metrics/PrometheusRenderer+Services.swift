@@ -126,6 +126,10 @@ extension PrometheusRenderer {
             "Moves that this node proposed to take back, because a node was down or too slow.",
             counters.cancelledMoves)
         report.counter(
+            "rebalance_reset_partitions_total",
+            "Partitions that the cache emptied because too many of their owners were lost.",
+            counters.resetPartitions)
+        report.counter(
             "rebalance_dropped_records_total",
             "Records that this node dropped after their partition had moved away.",
             counters.droppedRecords)

@@ -253,7 +253,7 @@ struct IncomingMessage {
                 allChunksOf: try decode(ChunksPinnedMessage.self).collection,
                 now: node.context.now.instant)
         case .rebalanceReport:
-            node.rebalancer.record(try decode(RebalanceReport.self), of: sender, node.context)
+            node.rebalancer.record(try decode(RebalanceReport.self), of: sender, &node.context)
             node.rebalancer.scheduleWake(node.context)
         case .registerRequest:
             node.register.handleRequest(try decode(RegisterRequest.self), envelope, &node.context)

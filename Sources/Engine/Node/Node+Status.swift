@@ -48,7 +48,17 @@ extension Node {
     /// The reason why the node is not ready to serve requests; nil if it is ready.
     package var notReadyReason: String? {
         if rebalancer.hasLeft { return "this node has left the cluster" }
-        if context.topology == nil { return notReadyFailure.message }
+        guard let topology = context.topology else { return notReadyFailure.message }
+        if isStopping { return "the node is stopping" }
+        if let problem = splitBrain.problem { return problem }
+        if replica.partitions.lease.isExpired {
+            return "cut off from a majority of the council, which may have removed this node"
+        }
+        if topology.plan != nil, topology.member(id)?.state == .joining,
+            case let count = topology.incomingPartitions(of: id), count > 0
+        {
+            return "joining the cluster, with \(count) partitions left to receive"
+        }
         if !context.time.isKnown, !context.isSoleOwner {
             return "synchronising its clock with the other members"
         }

@@ -83,6 +83,8 @@ package struct Node: ~Copyable {
     var register: TopologyRegister
     /// Plans the changes of members and owners, and advances them.
     var rebalancer = Rebalancer()
+    /// Defers to a larger cluster of the same name (rule P5).
+    var splitBrain = SplitBrainResolver()
     /// Applies encryption and replay checks to incoming gossip (rule S6).
     package internal(set) var gossipFilter: GossipFilter
     /// Tracks whether the memory limit is causing writes to be rejected.
@@ -550,6 +552,7 @@ extension Node {
         // still processed.
         _ = context.clock.observe(HybridTimestamp(rawValue: header.clock), at: context.now.wall)
         if let epoch = context.topology?.epoch, header.epoch > epoch {
+            replica.partitions.lease.observe(epoch: header.epoch)
             formation.pullTopology(from: peer, &context)
         }
         let deadline =
@@ -742,6 +745,9 @@ extension Node {
             if old == nil || new.plan == nil { antiEntropy.linkUp(peer.id, &context) }
         }
         journalService.adopt(after: old, context, replica)
+        let emptied = replica.applyResets(of: new, after: old, &context)
+        for partition in emptied { journalService.raiseFloor(of: partition, context) }
+        if !emptied.isEmpty { tracker.invalidateAll() }
         context.applySettings(of: new, after: old, &replica)
         recovery.adopt(new, after: old, changed: changed, &context, &replica)
         rebalancer.adopt(new, after: old, &context)
@@ -781,9 +787,26 @@ extension Node {
         context.timers.add(.formation, due: context.now.instant + context.timeouts.retry)
     }
 
-    /// Restarts the node with an empty store, under the ID of the member that it replaces.
+    /// Forgets all data and the cluster, and joins the cluster of the nodes at `addresses`. The
+    /// runtime must have closed all connections.
+    package mutating func rejoin(through addresses: [Address]) {
+        let abandoned = splitBrain.problem == nil ? nil : topology?.clusterID
+        let seeds = configuration.seeds
+        let added = addresses.prefix(3).filter { !seeds.contains($0) }
+        context.configuration.seeds += added
+        // If that cluster disappears, a node without seeds of its own continues alone.
+        if seeds.isEmpty { context.configuration.expectedNodes = 1 }
+        (access, tracker) = (AccessControl(), KeyTracker())
+        restart(as: PersistedNodeState(id: id, bootEpoch: context.bootEpoch + 1))
+        (context.configuration.seeds, formation.temporarySeeds) = (seeds, added)
+        if let abandoned {
+            formation.abandonedCluster = (abandoned, context.now.instant + .seconds(30))
+        }
+    }
+
+    /// Restarts the node with an empty store, as another boot or another member.
     private mutating func restart(as state: PersistedNodeState) {
-        // Announce that the old ID leaves, and close the connections made under it.
+        // Announce that the old identity leaves, and close the connections made under it.
         stepGossip { $0.leave(now: $1, into: &$2) }
         context.effects.append(.peers([]))
         var configuration = configuration
@@ -812,7 +835,19 @@ extension Node {
         dispatchEvents()
     }
 
-    func topologyReport(after change: TopologyChange?) -> Response {
+    /// Tells the members that this node is shutting down. It is not ready from now on.
+    package mutating func announceStop() {
+        rebalancer.isStopping = true
+        stepRebalance()
+        dispatchEvents()
+    }
+
+    package var isStopping: Bool { rebalancer.isStopping }
+
+    /// This node's view of the members; nil without a topology.
+    package var clusterView: ClusterView? { rebalancer.view(context) }
+
+    package func topologyReport(after change: TopologyChange?) -> Response {
         rebalancer.report(after: change, context, replica) ?? .failure(notReadyFailure)
     }
 
@@ -833,19 +868,27 @@ extension Node {
             topology?.plan != nil && recovery.moves.pacer.isUnderLoad(context)
         register.tick(&context)
         rebalancer.tick(&context)
+        replica.partitions.lease.update(&context)
+        splitBrain.tick(&context)
+        formation.updateViewOfSeeds(&context)
         recovery.tickMoves(&context, &replica)
         dispatchEvents()
         stepRebalance()
         dispatchEvents()
         if context.mayBecomeSoleOwner(replica), !hasRequestsInFlight { context.isSoleOwner = true }
         let mayShutDown = rebalancer.mayShutDown(hasGreps: !greps.streams.isEmpty, context)
-        if mayShutDown, replica.moves.dropCount == 0 { context.effects.append(.shutDown) }
+        guard mayShutDown, replica.moves.dropCount == 0, let members = topology?.members else {
+            return
+        }
+        let rejoins = rebalancer.hasInheritedLeave && !replica.isPersistent
+        context.effects.append(rejoins ? .rejoin(through: members.map(\.address)) : .shutDown)
     }
 
     /// Reports this node's progress, and proposes the next topology if there is one.
     mutating func stepRebalance() {
         var flags = recovery.reportFlags(replica)
         if formation.wantsToJoin(context) { flags.insert(.wantsToJoin) }
+        if isStopping { flags.insert(.isStopping) }
         rebalancer.wake(reporting: RebalanceReport(flags, context, replica), &context)
         defer { access.changes.confirm(by: rebalancer.reports, &context) }
         guard register.isIdle(context), let next = rebalancer.nextTopology(&context) else { return }

@@ -18,8 +18,12 @@ package struct MemberMetadata: Hashable, Sendable {
     package var topologyDigest: UInt64 = 0
     /// The id of the node's cluster; zero until the node belongs to a formed cluster.
     package var clusterID = NodeID(high: 0, low: 0)
-    /// A hash of the set of members that the node considers live.
+    /// A hash of a set of nodes. Before the node has a cluster, these are the nodes with which it
+    /// would form one. Afterwards they are the live nodes at its seeds that are not in its cluster.
     package var viewDigest: UInt64 = 0
+    /// Whether the node has no data directory, and whether its policy may evict any key.
+    package var isDiskless = false
+    package var evictsAnyKey = false
     /// The number of partitions that are still recovering and do not count towards read quorums
     /// (rule R5).
     package var recovering: UInt16 = 0
@@ -53,6 +57,7 @@ package struct MemberMetadata: Hashable, Sendable {
         writer.write(topologyDigest)
         writer.write(viewDigest)
         writer.write(clusterID)
+        writer.write(UInt8((isDiskless ? 1 : 0) | (evictsAnyKey ? 2 : 0)))
         writer.write(text: zone.truncated(toBytes: GossipLimit.maxLabelLength))
         writer.write(text: host.truncated(toBytes: GossipLimit.maxLabelLength))
         writer.write(raw: extra)
@@ -67,6 +72,7 @@ package struct MemberMetadata: Hashable, Sendable {
             let minimum = reader.readUInt16(), let maximum = reader.readUInt16(),
             let epoch = reader.readUInt64(), let digest = reader.readUInt64(),
             let view = reader.readUInt64(), let cluster = reader.readNodeID(),
+            let flags = reader.readUInt8(), flags <= 3,
             let zone = reader.readText(limit: GossipLimit.maxLabelLength),
             let host = reader.readText(limit: GossipLimit.maxLabelLength),
             reader.remaining <= Self.maxExtraSize,
@@ -78,7 +84,7 @@ package struct MemberMetadata: Hashable, Sendable {
         self.recovering = recovering
         (minProtocolVersion, maxProtocolVersion) = (minimum, maximum)
         (topologyEpoch, topologyDigest, viewDigest) = (epoch, digest, view)
-        clusterID = cluster
+        (clusterID, isDiskless, evictsAnyKey) = (cluster, flags & 1 != 0, flags & 2 != 0)
         (self.zone, self.host) = (zone, host)
         self.extra = Array(extra)
     }

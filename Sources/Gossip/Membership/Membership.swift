@@ -1187,6 +1187,13 @@ extension Membership {
         seed.memberID.map { table[$0]?.liveness.isLive == true } ?? false
     }
 
+    package mutating func removeSeeds(_ addresses: [Address]) { seeds.remove(addresses) }
+
+    /// The other nodes that have replied from a seed address, sorted by ID.
+    package var seedMembers: [MemberSnapshot] {
+        Set(seeds.seeds.compactMap(\.memberID)).subtracting([id]).sorted().compactMap { member($0) }
+    }
+
     /// The configured seeds, as addresses or hostnames, that lead to no live node.
     package var unreachableSeeds: [Address] {
         let unreachable = seeds.seeds.filter { $0.name == nil && !hasLiveMember($0) }.map(\.address)

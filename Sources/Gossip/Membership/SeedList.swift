@@ -78,6 +78,11 @@ struct SeedList: Sendable {
         seeds[index].lastSent = now
     }
 
+    mutating func remove(_ addresses: [Address]) {
+        seeds.removeAll { addresses.contains($0.name ?? $0.address) }
+        hostnames.removeAll { addresses.contains($0.address) }
+    }
+
     mutating func markReplied(_ address: Address, by id: NodeID) {
         guard let index = seeds.firstIndex(where: { $0.address == address }) else { return }
         seeds[index].memberID = id

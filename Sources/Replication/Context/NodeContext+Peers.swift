@@ -185,9 +185,14 @@ extension NodeContext {
     }
 
     /// Whether this node reaches enough of the partition's owners for a request at this level.
+    /// A recovering peer counts only at ONE.
     package func canServe(_ partition: Partition, at level: Consistency) -> Bool {
         let owners = localQuorum(of: partition, at: level)?.owners
-        let reachable = (owners ?? topology?.owners(of: partition) ?? []).count { isReachable($0) }
+        let reachable = (owners ?? topology?.owners(of: partition) ?? []).count { owner in
+            guard let peer = peers.position(of: owner) else { return owner == id }
+            return peers.isReachable(at: peer)
+                && (level == .one || !peers.all[peer].recovering.contains(partition))
+        }
         return reachable >= repliesNeeded(at: level, for: partition)
     }
 

@@ -96,7 +96,7 @@ package enum NodeEffect {
     /// Run the job on another thread, and report the result as `NodeEvent.compressed`.
     indirect case compress(CompressionJob)
     /// Writes the node's identity and topology to the data directory, if there is one, before
-    /// any further frame or reply is sent. Gossip does not wait.
+    /// any output that depends on them is sent.
     indirect case persist(PersistedNodeState)
     indirect case log(LogEvent)
     /// Resolves a host name, off the node's thread.
@@ -117,6 +117,9 @@ package enum NodeEffect {
     case halt(String)
     /// Shuts the node down gracefully, because it has left the cluster.
     case shutDown
+    /// Closes all connections and calls `Node.rejoin(through:)`, because this disposable node was
+    /// removed or has met a larger cluster.
+    case rejoin(through: [Address])
 }
 
 /// Selects client connections for CLIENT LIST and CLIENT KILL.

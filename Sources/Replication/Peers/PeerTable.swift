@@ -82,6 +82,8 @@ package struct PeerState {
     package var report: MemberReport?
     /// Whether `report` has arrived since the connection was last lost.
     package var isReportCurrent = false
+    /// The partitions that the peer has last reported as recovering.
+    package var recovering = PartitionSet()
     /// When the last frame from the peer arrived, or part of one.
     package var lastFrameAt: Instant
     var link = LinkProgress()

@@ -198,6 +198,31 @@ extension LocalReplica {
         return count
     }
 
+    /// Empties the partitions that a topology resets, and returns them (rule M7).
+    ///
+    /// - Parameter old: The previous topology; nil for the first one of this boot.
+    package mutating func applyResets(
+        of new: Topology, after old: Topology?, _ context: inout NodeContext
+    ) -> [Partition] {
+        let resets = new.rebalance.resets.filter { partition, limit in
+            old.map { $0.rebalance.resets[partition] != limit }
+                ?? (horizons[partition].stable < limit)
+        }.sorted { $0.key < $1.key }
+        for (partition, limit) in resets {
+            context.clock.advance(limit)
+            reset(partition, upTo: limit)
+            guard old != nil else { continue }
+            // The decision may have been delayed, so that there are versions above the limit.
+            _ = drop(partition)
+            moves.restart(partition)
+        }
+        guard old != nil, !resets.isEmpty else { return [] }
+        endPromises(in: PartitionSet(resets.map(\.key)))
+        context.metrics.rebalance.resetPartitions += UInt64(resets.count)
+        context.log(.warning, "partitions-reset", ["partitions": .count(resets.count)])
+        return resets.map(\.key)
+    }
+
     /// Drops the records up to `limit`, for FLUSHALL. All partitions are flushed, so that the
     /// acknowledgement holds in every topology.
     ///
@@ -1082,6 +1107,7 @@ extension LocalReplica {
         context.now = next
         store.keyChanges.journal?.now = next.wall
         guard pause >= threshold else { return }
+        partitions.lease.update(&context)
         markAllBehind(context)
         if pause >= Self.maxSilence { recordAbsence(context) }
     }

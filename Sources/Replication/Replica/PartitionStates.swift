@@ -9,6 +9,7 @@ package struct PartitionStates {
     private var missed = MissedWriteTracker()
     /// Records were loaded from disk, and the node has not verified its wall clock yet.
     private(set) var waitsForTime = false
+    package var lease = MembershipLease()
     /// Since when a majority of the other owners has been unreachable.
     private var isolatedSince: Instant?
     /// The clock when a recovery last ended. An earlier version can be below a recovered record.
@@ -24,8 +25,11 @@ package struct PartitionStates {
 
     /// `state(ofOwned:).countsForQuorum` without the lookup of missed writes, for the hot path.
     package func countsForQuorum(_ owned: Partition) -> Bool {
-        !waitsForTime && recovery?.isInSync(owned) ?? false
+        !isSuspended && recovery?.isInSync(owned) ?? false
     }
+
+    /// Whether no partition counts towards quorums, although the records are intact.
+    var isSuspended: Bool { waitsForTime || lease.isExpired }
 
     /// Whether the partition is being copied from other owners.
     func isRecovering(_ partition: Partition) -> Bool { recovery?.isInSync(partition) == false }
@@ -79,9 +83,12 @@ extension PartitionStates {
         recovery?.recordIncompleteCopy(partition, from: peer)
     }
 
-    /// Records that all of a peer's records of the partition have been merged.
-    mutating func recordCopy(_ partition: Partition, from peer: NodeID, peerIsInSync: Bool) {
-        recovery?.recordReconciled(partition, with: peer, isPeerInSync: peerIsInSync)
+    /// Records that all of a peer's records of the partition have been merged. Returns true if the
+    /// recovery has ended and may have lost writes.
+    @discardableResult
+    mutating func recordCopy(_ partition: Partition, from peer: NodeID, peerIsInSync: Bool) -> Bool
+    {
+        recovery?.recordReconciled(partition, with: peer, isPeerInSync: peerIsInSync) ?? false
     }
 }
 

@@ -47,8 +47,14 @@ package struct ClusterSetting: Sendable {
         },
         ClusterSetting(
             "auto-remove-after", "auto.remove_after", \.rebalance.autoRemoveAfter,
-            .durationOrNever(removalDelayRange)
-        ) { $0.contains(nil) ? nil : $0.compactMap(\.self).max() },
+            .removalDelay
+        ) { delays in
+            let longest = delays.compactMap { $0.duration(isDisposable: false) }.max() ?? .zero
+            return [.never, .automatic].first(where: delays.contains) ?? .after(longest)
+        },
+        ClusterSetting(
+            "auto-remove-quorum", "auto.remove_quorum", \.rebalance.autoRemoveQuorum, .removalQuorum
+        ) { $0.contains(.majority) ? .majority : .any },
         ClusterSetting(
             "rebalance-bandwidth", "rebalance.bandwidth", \.rebalance.bandwidth,
             .bytes(bandwidthRange)

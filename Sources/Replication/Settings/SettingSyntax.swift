@@ -6,7 +6,7 @@ package struct SettingSyntax<Value>: Sendable {
     /// The valid values, phrased to follow "expected" in an error message.
     package let expected: String
     package let parse: @Sendable (String) -> Value?
-    let format: @Sendable (Value) -> String
+    package let format: @Sendable (Value) -> String
     package var isInRange: @Sendable (Value) -> Bool = { _ in true }
 }
 
@@ -51,16 +51,34 @@ extension SettingSyntax<Int> {
     }
 }
 
-extension SettingSyntax<Duration?> {
-    static func durationOrNever(_ range: ClosedRange<Duration>) -> Self {
+extension SettingSyntax<NodeRebalanceSettings.RemovalQuorum> {
+    static var removalQuorum: Self {
         Self(
-            expected: "never, or a duration from \(DurationFormat.text(range.lowerBound)) to"
+            expected: "majority or any", parse: { Value(rawValue: $0.lowercased()) },
+            format: { $0.rawValue })
+    }
+}
+
+extension SettingSyntax<NodeRebalanceSettings.RemovalDelay> {
+    package static var removalDelay: Self {
+        let range = ClusterSetting.removalDelayRange
+        return Self(
+            expected: "auto, never, or a duration from \(DurationFormat.text(range.lowerBound)) to"
                 + " \(DurationFormat.text(range.upperBound)), such as 10m",
             parse: { text in
-                if text.lowercased() == "never" { return .some(nil) }
-                return DurationFormat.parse(text).map { .some($0) }
+                switch text.lowercased() {
+                case "auto": .automatic
+                case "never": .never
+                default: DurationFormat.parse(text).map(Value.after)
+                }
             },
-            format: { $0.map(DurationFormat.text) ?? "never" },
-            isInRange: { $0.map(range.contains) ?? true })
+            format: { delay in
+                switch delay {
+                case .automatic: "auto"
+                case .never: "never"
+                case .after(let duration): DurationFormat.text(duration)
+                }
+            },
+            isInRange: { $0.duration(isDisposable: false).map(range.contains) ?? true })
     }
 }

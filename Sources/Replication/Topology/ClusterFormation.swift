@@ -10,14 +10,19 @@ package struct ClusterFormation {
     /// Random generator for new cluster IDs, and for the random seed with which the node restarts
     /// when it replaces a dead member.
     package var generator: SeededGenerator
-    /// Hash of the IDs of all visible nodes without a topology; 0 until the expected number is
-    /// visible. Nodes that gossip the same hash see one another.
+    /// See `MemberMetadata.viewDigest`; 0 until the expected number of nodes is visible. Nodes that
+    /// gossip the same hash before they have a cluster see one another.
     private(set) var view: UInt64 = 0
     /// When the topology was last requested from each peer.
     private var lastPullAt: [NodeID: Instant] = [:]
     /// The topology of a cluster that was formed without this node.
     private var foreignTopology: Topology?
-    /// Whether the node is stopping because the cluster has removed it.
+    /// The cluster that this node has given up for a larger one, and ignores for a while because
+    /// its other members still list this node.
+    package var abandonedCluster: (id: NodeID, until: Instant)?
+    /// The seeds that serve only to join again. Their addresses may later belong to strangers.
+    package var temporarySeeds: [Address] = []
+    /// Whether the node stops or starts again because the cluster has removed it.
     private var isRemoved = false
     /// When enough nodes to form a cluster became visible.
     private var enoughNodesSince: Instant?
@@ -39,7 +44,7 @@ package struct ClusterFormation {
     }
 
     /// Forms the cluster if the expected number of nodes see one another and this node has the
-    /// lowest ID. Does nothing if a visible node already belongs to a cluster.
+    /// lowest ID. Does nothing if a visible node belongs to a cluster to which a seed may lead.
     package mutating func formIfReady(
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     )
@@ -48,15 +53,21 @@ package struct ClusterFormation {
         guard context.topology == nil, let expected = context.configuration.expectedNodes else {
             return nil
         }
-        let others = context.gossip.members.filter { $0.id != context.id && $0.liveness == .alive }
-        guard others.allSatisfy({ $0.metadata.clusterID == NodeID.none }) else { return nil }
+        let alive = context.gossip.members.filter { $0.id != context.id && $0.liveness == .alive }
+        let others = alive.filter { $0.metadata.clusterID == NodeID.none }
+        let seesCluster = others.count < alive.count
+        if seesCluster {
+            guard foreignTopology == nil, context.gossip.unreachableSeeds.isEmpty,
+                Self.seedClusters(context).isEmpty
+            else { return nil }
+        }
         let ids = (others.map(\.id) + [context.id]).sorted()
         let isComplete = ids.count >= expected && missingInitialMembers(context).isEmpty
         view = isComplete ? Self.view(of: ids) : 0
         updateMetadata(&context, replica)
         enoughNodesSince = view == 0 ? nil : enoughNodesSince ?? context.now.instant
         guard view != 0, ids.first == context.id,
-            others.allSatisfy({ $0.metadata.viewDigest == view }), !waits(for: others, context)
+            others.allSatisfy({ $0.metadata.viewDigest == view }), !waits(for: alive, context)
         else { return nil }
         let members = [context.ownMember] + others.map { Member($0) }
         return form(members.sorted { $0.id < $1.id }, &context)
@@ -70,14 +81,14 @@ package struct ClusterFormation {
         return context.configuration.initialMembers.filter { !names.contains($0) }
     }
 
-    /// Whether to delay forming the cluster for seed nodes that do not respond, or for the settings
-    /// of the other nodes. The grace period saves a rebalance right after the
-    /// cluster has formed.
+    /// Whether to delay forming the cluster for seed nodes that do not respond, for the settings of
+    /// the other nodes, or for a visible cluster that may have this node as a member.
     private func waits(for others: [MemberSnapshot], _ context: borrowing NodeContext) -> Bool {
         guard let since = enoughNodesSince, context.now.instant < since + Self.seedGracePeriod
         else {
             return false
         }
+        if others.contains(where: { $0.metadata.clusterID != NodeID.none }) { return true }
         if others.contains(where: { context.flagValues(of: $0.id) == nil }) { return true }
         return !context.gossip.unreachableSeeds.isEmpty
     }
@@ -86,6 +97,36 @@ package struct ClusterFormation {
     package func wantsToJoin(_ context: borrowing NodeContext) -> Bool {
         foreignTopology != nil && context.topology == nil && context.configuration.replaces == nil
             && replacementTarget(context) == nil
+    }
+
+    /// The clusters to which this node's seeds lead (rule P5). Gossip also shows others, because
+    /// they probe the addresses of their dead members.
+    ///
+    /// If all seed nodes have restarted, their seeds lead only to each other. They recognise their
+    /// cluster by its members having exactly those seeds outside it.
+    package static func seedClusters(_ context: borrowing NodeContext) -> Set<NodeID> {
+        let seeds = context.gossip.seedMembers
+        var clusters = Set(seeds.map(\.metadata.clusterID))
+        if context.gossip.unreachableSeeds.isEmpty {
+            let ids = seeds.map(\.id)
+            let views = [view(of: ids), view(of: (ids + [context.id]).sorted())]
+            for member in context.gossip.members
+            where member.liveness.isLive && views.contains(member.metadata.viewDigest) {
+                clusters.insert(member.metadata.clusterID)
+            }
+        }
+        return clusters.subtracting([NodeID.none])
+    }
+
+    /// Gossips the hash of the live seed nodes outside this node's cluster, for `seedClusters`.
+    /// Must be called periodically.
+    package mutating func updateViewOfSeeds(_ context: inout NodeContext) {
+        guard let cluster = context.topology?.clusterID else { return }
+        let outside = context.gossip.seedMembers.filter {
+            $0.liveness.isLive && $0.metadata.clusterID != cluster
+        }
+        view = outside.isEmpty ? 0 : Self.view(of: outside.map(\.id))
+        if view != context.gossip.metadata.viewDigest { context.events.append(.metadataChanged) }
     }
 
     /// Hashes sorted node IDs to a non-zero value.
@@ -146,7 +187,11 @@ extension ClusterFormation {
     /// that it leaves out adopts it only after it has given up all of its partitions.
     package mutating func accepts(_ new: Topology, _ context: inout NodeContext) -> Bool {
         if let current = context.topology {
-            guard new.clusterID == current.clusterID else {
+            // Survivors that bypass the council change the low half of the ID.
+            let isFork =
+                context.configuration.rebalance.autoRemoveQuorum == .any
+                && new.clusterID.high == current.clusterID.high && new.member(context.id) != nil
+            guard new.clusterID == current.clusterID || isFork else {
                 context.log(
                     .error, "foreign-cluster",
                     [
@@ -171,27 +216,40 @@ extension ClusterFormation {
             return false
         }
         guard new.cluster == context.configuration.cluster else { return false }
+        if let (id, end) = abandonedCluster, new.clusterID == id, context.now.instant < end {
+            return false
+        }
         guard new.position(of: context.id) == nil else { return true }
         guard let current = context.topology else {
             observeCluster(new, &context)
             return false
         }
-        guard current.partitions(ownedBy: context.id).isEmpty else {
-            stopAsRemoved(from: current, &context)
+        let isDismissed = current.member(context.id).map { $0.state != .leaving } ?? false
+        guard current.partitions(ownedBy: context.id).isEmpty,
+            !isDismissed || !context.areMembersDisposable
+        else {
+            handleRemoval(from: current, by: new, &context)
             return false
         }
         return true
     }
 
-    /// Stops a node whose partitions were reassigned while it was away. Its records stay on disk,
-    /// because they may be the last copy of partitions that the cluster has given up.
-    private mutating func stopAsRemoved(from topology: Topology, _ context: inout NodeContext) {
+    /// Handles a removal that happened while this node was away. A disposable node joins again. Any
+    /// other stops, and its records stay on disk, because they may be the last copy of partitions
+    /// that the cluster has given up.
+    private mutating func handleRemoval(
+        from topology: Topology, by new: Topology, _ context: inout NodeContext
+    ) {
         guard !isRemoved else { return }
         isRemoved = true
+        let wasLeaving = topology.member(context.id)?.state == .leaving
+        if !wasLeaving, context.areMembersDisposable {
+            context.log(.warning, "rejoining", ["reason": "the cluster has removed this node"])
+            return context.effects.append(.rejoin(through: new.members.map(\.address)))
+        }
         let reason =
             "node \(context.configuration.name) is no longer a member of cluster"
             + " \(topology.cluster); to join again, start it with an empty data directory"
-        let wasLeaving = topology.member(context.id)?.state == .leaving
         context.log(wasLeaving ? .info : .error, "member-removed", ["reason": .text(reason)])
         context.effects.append(wasLeaving ? .shutDown : .halt(reason))
     }
@@ -210,6 +268,7 @@ extension ClusterFormation {
             context.topologyVerifiedAt = .start
         }
         if context.isSoleOwner { replica.partitions.endWaitForTime() }
+        context.gossip.removeSeeds(temporarySeeds)
         self = ClusterFormation(generator: generator)
         context.time.members = new.members.count { $0.state != .joining }
         context.time.evaluate(at: context.now.instant)
@@ -311,8 +370,10 @@ extension ClusterFormation {
         metadata.extra = ClientEndpoint(context.configuration).extra(
             process: context.configuration.process)
         metadata.viewDigest = view
+        metadata.isDiskless = !replica.isPersistent
+        metadata.evictsAnyKey = context.limits.eviction == .s3fifo
         metadata.recovering = UInt16(
-            max(replica.recoveringCount, replica.partitions.waitsForTime ? 1 : 0))
+            max(replica.recoveringCount, replica.partitions.isSuspended ? 1 : 0))
         guard metadata != context.gossip.metadata else { return }
         context.gossip.update(metadata: metadata, now: context.now.instant)
     }
@@ -335,9 +396,14 @@ extension Topology {
 /// from the other owners before it counts towards a quorum (rule R5), and messages from the
 /// previous boot are rejected.
 extension ClusterFormation {
-    /// Records the topology of a cluster that this node is not a member of.
+    /// Records the topology of a cluster that this node is not a member of, if it may join it.
     private mutating func observeCluster(_ cluster: Topology, _ context: inout NodeContext) {
-        guard context.topology == nil else { return }
+        let names = [context.configuration.name, context.configuration.replaces]
+        guard
+            cluster.clusterID == foreignTopology?.clusterID
+                || Self.seedClusters(context).contains(cluster.clusterID)
+                || cluster.members.contains(where: { names.contains($0.name) })
+        else { return }
         foreignTopology = cluster
         // Probe the members that gossip has not heard from, so that a live one is not mistaken for
         // dead.
@@ -416,7 +482,9 @@ extension ClusterFormation {
             return "looking for cluster \(context.configuration.cluster), or for"
                 + " \(missing.shortList) to form it" + silent
         }
-        let seen = context.gossip.members.filter { $0.liveness == .alive }.map(\.name)
+        let seen = context.gossip.members.filter {
+            $0.liveness == .alive && $0.metadata.clusterID == NodeID.none
+        }.map(\.name)
         return "waiting until \(expected) nodes see one another; this one sees \(seen.count)"
             + " (\(seen.shortList))" + silent
     }

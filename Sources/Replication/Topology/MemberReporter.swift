@@ -94,6 +94,6 @@ package struct MemberReporter {
 extension LocalReplica {
     /// Whether all owned partitions count towards quorums.
     package var isInSync: Bool {
-        partitions.hasTopology && recoveringCount == 0 && !partitions.waitsForTime
+        partitions.hasTopology && recoveringCount == 0 && !partitions.isSuspended
     }
 }

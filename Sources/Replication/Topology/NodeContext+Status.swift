@@ -100,12 +100,15 @@ extension NodeContext {
     /// least half of the partitions have enough reachable owners for the default read level.
     package var partitionLossReason: String? {
         guard let topology else { return nil }
-        let reachable = topology.members.map { isReachable($0.id) }
-        guard reachable.contains(false) else { return nil }
+        let missing = topology.members.compactMap { member -> String? in
+            guard isReachable(member.id) else { return member.name }
+            return peers[member.id]?.recovering.isEmpty == false
+                ? "\(member.name) (recovering)" : nil
+        }
+        guard !missing.isEmpty else { return nil }
         let level = configuration.readConsistency
         let lost = Partition.all.count { !canServe($0, at: level) }
         guard lost * 2 > Partition.count else { return nil }
-        let missing = zip(topology.members, reachable).filter { !$1 }.map(\.0.name)
         return "cannot read \(lost) of the \(Partition.count) partitions at \(level.rawValue);"
             + " missing \(missing.shortList)"
     }

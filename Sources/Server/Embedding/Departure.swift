@@ -19,7 +19,7 @@ struct Departure {
         case fail([Request], Failure)
     }
 
-    private static let retryInterval = Duration.milliseconds(200)
+    private static let retryInterval = Duration.seconds(1)
 
     private(set) var requests: [Request] = []
     private var nextProposal = Instant.start
@@ -53,13 +53,17 @@ struct Departure {
         return .propose
     }
 
-    /// Handles the answer to a proposal. Another rebalance ends and a council can regain its
-    /// majority, so those refusals are retried.
-    mutating func handleReply(_ failure: Failure?, now: Instant) -> Step {
-        (isAwaitingReply, nextProposal, refusal) = (false, now + Self.retryInterval, failure)
-        guard let failure, ![.conflict, .timedOut, .unavailable].contains(failure.code) else {
-            return .wait
-        }
+    /// Handles the answer to a proposal. A refusal is retried if the council can regain its
+    /// majority, or if the members are still changing.
+    mutating func handleReply(_ failure: Failure?, isClusterChanging: Bool = false, now: Instant)
+        -> Step
+    {
+        // Each attempt computes a plan, which would slow down a council that is about to decide.
+        let delay = failure == nil ? Self.retryInterval * 10 : Self.retryInterval
+        (isAwaitingReply, nextProposal, refusal) = (false, now + delay, failure)
+        guard let failure, !isClusterChanging,
+            ![.conflict, .timedOut, .unavailable].contains(failure.code)
+        else { return .wait }
         return .fail(takeRequests(), failure)
     }
 

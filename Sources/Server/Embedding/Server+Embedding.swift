@@ -3,6 +3,7 @@ package import GrepvineDistCore
 package import GrepvineEngine
 import GrepvineFrontends
 import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 import Synchronization
 
@@ -52,12 +53,12 @@ extension Server {
                 waiter.resume()
             }
         } onCancel: {
-            _ = commands.post(.shutDown)
+            shutDown()
         }
         if let failure { throw Failure(.unavailable, failure) }
     }
 
-    /// Whether the node has joined a cluster, has recovered its partitions, can serve QUORUM reads
+    /// Whether the node has joined a cluster, has received its partitions, can serve QUORUM reads
     /// and is not stopping.
     public var isReady: Bool { lifecycle.notReadyReason == nil }
 
@@ -176,10 +177,10 @@ extension Server {
     /// Hands the node's partitions to the other members, removes it from the cluster and stops it,
     /// like `grepvine leave`. Returns when the node has stopped.
     ///
-    /// Nodes that leave at the same time take turns. A node that has not joined a cluster only
+    /// The leave joins a rebalance in progress. A node that has not joined a cluster only
     /// stops. The call ignores cancellation, so that a cancelled task can use it to clean up.
     ///
-    /// - Parameter timeout: The time limit, including any wait for another rebalance.
+    /// - Parameter timeout: The time limit.
     /// - Throws: A `GrepvineFailure`, after which the node keeps running: `badRequest` if too few
     ///   members would remain for the replication factor, `overloaded` if they lack the space,
     ///   `conflict` if an operator aborts the leave, or `timedOut`. A leave that has begun
@@ -189,11 +190,16 @@ extension Server {
         try await perform { $0.beginDeparture(timeout: timeout, caller: $1) }
     }
 
-    /// Shuts the node down as its configuration says.
+    /// Shuts the node down as its configuration says, and returns immediately.
+    package func shutDown() { _ = commands.post(.shutDown) }
+
     func shutDownAsConfigured() {
-        guard case .leave(let timeout) = configuration.shutdown, stopDeadline == nil else {
+        // Kubernetes kills a container after 30 seconds.
+        let usual: GrepvineShutdown = disk == nil ? .leave(timeout: .seconds(25)) : .stop
+        guard case .leave(let timeout) = configuration.shutdown ?? usual, stopDeadline == nil else {
             return beginShutdown()
         }
+        node.announceStop()
         beginDeparture(timeout: timeout, caller: nil)
     }
 
@@ -208,13 +214,30 @@ extension Server {
 
     func advanceDeparture() {
         guard !departure.requests.isEmpty, stopDeadline == nil else { return }
-        guard let topology = node.topology else { return beginShutdown() }
-        take(departure.advance(state: topology.member(node.id)?.state, now: now.instant))
+        guard let view = node.clusterView else { return beginShutdown() }
+        let state = view.topology.member(node.id)?.state
+        if node.isStopping, state != nil, !view.outlastsStoppingMembers {
+            logEvent(.info, "leave-skipped", ["reason": "too few members keep running"])
+            return beginShutdown()
+        }
+        take(departure.advance(state: state, now: now.instant))
     }
 
     func handleDepartureReply(_ response: Response) {
         let failure: Failure? = if case .failure(let failure) = response { failure } else { nil }
-        take(departure.handleReply(failure, now: now.instant))
+        let isChanging = failure != nil && node.isStopping && node.clusterView?.isChanging == true
+        take(departure.handleReply(failure, isClusterChanging: isChanging, now: now.instant))
+    }
+
+    /// Starts the node again without its data, unless it is about to stop.
+    func rejoin(through addresses: [Address]) {
+        guard departure.requests.isEmpty, stopDeadline == nil else { return beginShutdown() }
+        for session in Array(sessions.values) { closeSession(session) }
+        drainEffects()
+        stopTracing()
+        node.rejoin(through: addresses)
+        startTracing()
+        publishStatus()
     }
 
     /// Whether the node has left its cluster, or never joined one.
@@ -234,14 +257,21 @@ extension Server {
         case .wait: break
         case .propose:
             let id = RequestID(session: Self.departureSession, number: 0)
-            node.submit(.leave([configuration.node.name]), id)
+            let process = configuration.node.process
+            let leave = TopologyChange.leave([process.isEmpty ? configuration.node.name : process])
+            guard node.isStopping else { return node.submit(leave, id) }
+            // The council drains all stopping members in one plan. This only finds a refusal.
+            handleDepartureReply(node.topologyReport(after: leave))
         case .stop: beginShutdown()
         case .fail(let requests, var failure):
             guard !requests.isEmpty else { return }
             if failure.code == .timedOut {
                 failure.message += node.rebalanceObstacles.map { "; \($0)" }.joined()
             }
-            logEvent(.warning, "leave-failed", ["reason": .text(failure.message)])
+            let isUsual = node.isStopping && failure.code == .badRequest
+            logEvent(
+                isUsual ? .info : .warning, isUsual ? "leave-skipped" : "leave-failed",
+                ["reason": .text(failure.message)])
             for request in requests {
                 if let caller = request.caller {
                     caller.resume(throwing: failure)

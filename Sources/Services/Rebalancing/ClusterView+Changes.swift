@@ -10,9 +10,9 @@ extension ClusterView {
     func topology(after change: TopologyChange) throws(Failure) -> Topology? {
         switch change {
         case .join: return try admitting()
-        case .leave(let names): return try draining(try members(named: names))
+        case .leave(let names): return try draining(try members(named: names) { !isLeftBehind($0) })
         case .remove(let names, let force):
-            return try removing(try members(named: names), force: force)
+            return try removing(try members(named: names, preferring: isLeftBehind), force: force)
         case .abort: return try aborting()
         case .set(let name, let value): return try setting(name, to: value)
         case .rule(let prefix, let rule): return try setting(rule, for: prefix)
@@ -23,8 +23,13 @@ extension ClusterView {
         Failure(code, reason + "; nothing was changed")
     }
 
-    /// Looks up members by name. The nodes of one process can only be named together.
-    func members(named names: [String]) throws(Failure) -> [NodeID] {
+    /// Looks up members by name. The nodes of one process can only be named together,
+    /// unless they are dead.
+    ///
+    /// - Parameter isPreferred: If it holds for some nodes of a process, its name means only those.
+    func members(named names: [String], preferring isPreferred: (NodeID) -> Bool = { _ in true })
+        throws(Failure) -> [NodeID]
+    {
         guard !names.isEmpty else { throw Self.refusal("no member was named") }
         var ids: Set<NodeID> = []
         for name in names {
@@ -36,14 +41,25 @@ extension ClusterView {
             let siblings = topology.members.filter {
                 !$0.process.isEmpty && $0.process == first.process
             }
-            guard siblings.count <= found.count else {
+            guard siblings.count <= found.count || downFor[first.id] != nil else {
                 throw Self.refusal(
                     "\(name) is one of \(siblings.count) nodes of the process \(first.process);"
                         + " name the process instead")
             }
-            ids.formUnion(found.map(\.id))
+            let preferred = found.map(\.id).filter(isPreferred)
+            ids.formUnion(preferred.isEmpty ? found.map(\.id) : preferred)
         }
         return ids.sorted()
+    }
+
+    /// Whether a node is dead although its process runs, as after a restart with fewer cores.
+    private func isLeftBehind(_ node: NodeID) -> Bool {
+        guard downFor[node] != nil, let process = topology.member(node)?.process else {
+            return false
+        }
+        return topology.members.contains {
+            unitName(of: $0) == process && reachable.contains($0.id)
+        }
     }
 
     /// Whether a change may start: no plan is in progress, or one is held up for as long as nothing
@@ -75,9 +91,9 @@ extension ClusterView {
         return try planned(draft)
     }
 
+    /// Starts a leave, or adds it to the plan in progress.
     private func draining(_ ids: [NodeID]) throws(Failure) -> Topology? {
         guard !ids.allSatisfy({ topology.member($0)?.state == .leaving }) else { return nil }
-        try requireNoRunningPlan()
         let unreachable = ids.filter { !reachable.contains($0) }
         guard unreachable.isEmpty else {
             throw Self.refusal(
@@ -89,7 +105,7 @@ extension ClusterView {
             draft.members[index].state = .leaving
         }
         let left = Self.processCount(staying: draft.members)
-        guard left >= topology.replicas else {
+        guard left >= minProcessCount else {
             let advice =
                 left == 0 ? "" : "; add a node, or run grepvine config set replicas \(left)"
             throw Self.refusal(

@@ -116,7 +116,7 @@ extension ClusterView {
             return state + (condition == .unreachable ? "; check its process and the network" : "")
         }
         let unit = unitName(of: member)
-        let removed = Set((try? members(named: [unit])) ?? [member.id])
+        let removed = Set((try? members(named: [unit]) { downFor[$0] != nil }) ?? [member.id])
         guard partitionsAtRisk(without: removed).isEmpty else {
             return state + "; restart it, or give up the writes that only it has with grepvine"
                 + " remove --force \(unit)"

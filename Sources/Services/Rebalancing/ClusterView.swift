@@ -12,6 +12,8 @@ package struct ClusterView {
     var recovering: Set<NodeID> = []
     /// For each member that gossip has declared dead or departed, how long ago that was.
     var downFor: [NodeID: Duration] = [:]
+    /// The members in `downFor` that have announced their exit.
+    var exited: Set<NodeID> = []
     /// The latest report of each node, including this one.
     var reports: [NodeID: RebalanceReport] = [:]
     /// The nodes that wait to be admitted, sorted by ID.
@@ -20,6 +22,12 @@ package struct ClusterView {
     private var renamed: [NodeID: String] = [:]
     /// The flags of the members that have reported them, until the cluster has settings.
     var flagValues: [NodeID: [String: String]] = [:]
+    /// Whether the cluster is a cache that may lose any key.
+    var isDisposable = false
+    /// Whether the members may remove others without a majority of the council.
+    var mayBypassCouncil = false
+    /// A timestamp above every version that the dead members have assigned.
+    var resetLimit = HybridTimestamp(rawValue: 1)
     var plantedBugs = PlantedBugs()
 
     init(_ topology: Topology) { self.topology = topology }
@@ -28,6 +36,10 @@ package struct ClusterView {
     {
         (self.topology, self.reports) = (topology, reports)
         plantedBugs = context.configuration.plantedBugs
+        isDisposable = context.areMembersDisposable
+        mayBypassCouncil = isDisposable && context.configuration.rebalance.autoRemoveQuorum == .any
+        let latest = max(context.clock.latest.wall, context.now.wall)
+        resetLimit = HybridTimestamp(latest + .milliseconds(1)).partialLimit(round: topology.epoch)
         for member in topology.members {
             let seen = context.gossip.member(member.id)
             if let seen, seen.name != member.name { renamed[member.id] = seen.name }
@@ -39,6 +51,7 @@ package struct ClusterView {
                 reachable.insert(member.id)
             } else if let seen, !seen.liveness.isLive {
                 downFor[member.id] = context.now.instant - seen.since
+                if seen.liveness == .left { exited.insert(member.id) }
             }
         }
         for (id, report) in reports.sorted(by: { $0.key < $1.key })
@@ -74,6 +87,9 @@ package struct ClusterView {
     }
 
     package var hasCouncilMajority: Bool { missingVoters.count * 2 < topology.council.count }
+
+    /// The fewest processes to which the cluster may shrink.
+    var minProcessCount: Int { isDisposable ? 1 : topology.replicas }
 
     /// Returns the average of a reported size for one replica of a partition.
     func perPartition(_ size: (RebalanceReport) -> Int) -> Int {
@@ -212,12 +228,15 @@ extension ClusterView {
         if !force { try requireOtherCopies(without: Set(ids)) }
         var draft = TopologyDraft(topology)
         for id in ids { draft.remove(id) }
+        for partition in isDisposable ? partitionsAtRisk(without: Set(ids)) : [] {
+            draft.reset(partition, upTo: resetLimit)
+        }
         for partition in Partition.all where plantedBugs.contains(.forgottenRemovals) {
             draft.begin(.catchUp, of: partition)
             draft.finishMove(of: partition)
         }
         // Members that were leaving stay if the others can no longer hold all replicas.
-        if Self.processCount(staying: draft.members) < topology.replicas {
+        if Self.processCount(staying: draft.members) < minProcessCount {
             for index in draft.members.indices where draft.members[index].state == .leaving {
                 draft.members[index].state = .active
             }
@@ -227,22 +246,60 @@ extension ClusterView {
         return hasCouncilMajority ? draft.build() : try bypassingCouncil(draft)
     }
 
-    /// Whether the reachable members can change the topology, and have every acknowledged write.
+    /// Whether the reachable members can change the topology, and have every acknowledged write
+    /// that the cluster must keep.
     var canRemoveUnreachableMembers: Bool {
         let absent = Set(topology.members.map(\.id)).subtracting(reachable)
-        return absent.isEmpty || hasCouncilMajority && partitionsAtRisk(without: absent).isEmpty
+        return absent.isEmpty || mayBypassCouncil
+            || hasCouncilMajority && (isDisposable || partitionsAtRisk(without: absent).isEmpty)
     }
 
-    /// The members that have been down for `duration`, if the reachable members have every
-    /// acknowledged write and can restore all replicas. Otherwise none.
+    /// The members that have been down for `duration`, if `canRemoveUnreachableMembers` holds and
+    /// enough members remain. Otherwise none.
     func removableMembers(downFor duration: Duration) -> [Member] {
         let dead = topology.members.filter { downFor[$0.id].map { $0 >= duration } ?? false }
         let live = topology.members.filter { reachable.contains($0.id) }
-        guard !dead.isEmpty, Self.processCount(staying: live) >= topology.replicas,
+        guard !dead.isEmpty, Self.processCount(staying: live) >= minProcessCount,
             canRemoveUnreachableMembers
         else { return [] }
         return dead
     }
+
+    /// The dead members of a cache during a leave, which cannot wait for the usual delay. They must
+    /// have no write alone, or be known to have exited.
+    var membersDelayingLeave: [Member] {
+        guard isDisposable, !downFor.isEmpty, hasCouncilMajority,
+            topology.members.contains(where: { $0.state == .leaving }),
+            exited.count == downFor.count || partitionsAtRisk(without: Set(downFor.keys)).isEmpty
+        else { return [] }
+        return removableMembers(downFor: .zero)
+    }
+
+    /// The names of the processes that are stopping and not leaving yet, as many as may leave.
+    var stoppingProcesses: [String] {
+        let stopping = topology.members.filter {
+            $0.state != .leaving && reachable.contains($0.id)
+                && reports[$0.id]?.flags.contains(.isStopping) == true
+        }
+        guard !stopping.isEmpty, hasCouncilMajority, outlastsStoppingMembers else { return [] }
+        let spare = max(0, Self.processCount(staying: topology.members) - minProcessCount)
+        return Array(Set(stopping.map(unitName)).sorted().prefix(spare))
+    }
+
+    /// Whether a council majority and a quorum of owners can outlast the members that are stopping.
+    /// Otherwise the whole cluster is shutting down, and a handover would save nothing.
+    package var outlastsStoppingMembers: Bool {
+        let staying = (topology.members + candidates).filter {
+            downFor[$0.id] == nil && reports[$0.id]?.flags.contains(.isStopping) != true
+        }
+        let council = topology.council
+        return Self.processCount(staying: staying) * 2 > minProcessCount
+            && council.count { downFor[$0] == nil } * 2 > council.count
+    }
+
+    /// Whether partitions are moving or about to, so that a member which cannot leave is still
+    /// needed as a source, or can leave later.
+    package var isChanging: Bool { !candidates.isEmpty || !allowsNewPlan }
 
     /// The partitions in which only the `removed` members may have a write that was acknowledged at
     /// QUORUM (rule M5). Other dead members count as having their data, because they may return.
@@ -290,6 +347,16 @@ extension ClusterView {
                     + " epoch \(topology.epoch); restart or also remove \(names(of: unsure))",
                 .unavailable)
         }
-        return draft.build(epoch: topology.epoch + Self.forcedEpochGap)
+        let next = draft.build(epoch: topology.epoch + Self.forcedEpochGap)
+        guard mayBypassCouncil else { return next }
+        // The removed members may continue too, so the survivors become a cluster of their own.
+        let fork = Topology(
+            cluster: next.cluster, clusterID: NodeID(high: next.clusterID.high, low: next.digest),
+            epoch: next.epoch, replicas: next.replicas, members: next.members, owners: next.owners,
+            rebalance: next.rebalance, settings: next.settings)
+        guard let fork else {
+            preconditionFailure("a new ID made epoch \(next.epoch) inconsistent")
+        }
+        return fork
     }
 }

@@ -47,6 +47,10 @@ package struct Rebalancer {
     /// The kinds of refusal that were logged since the last plan began.
     private var loggedRefusals: Set<Failure.Code> = []
     private var autoRemoval = AutoRemovalTimer()
+    /// Whether this node is shutting down, and leaves the cluster first if it can.
+    package var isStopping = false
+    /// Whether the node was started again before the leave of its previous boot had finished.
+    package private(set) var hasInheritedLeave = false
     /// When this node adopted the topology that no longer has it as a member.
     private var leftAt: Instant?
     /// The report that the peers got last, and when it was sent.
@@ -111,22 +115,27 @@ package struct Rebalancer {
         }
         let isAwaited =
             !report.copied.isEmpty || !report.caughtUp.isEmpty
-            || report.flags.contains(.wantsToJoin)
+            || !report.flags.isDisjoint(with: [.wantsToJoin, .isStopping])
         let isOld = sent.at + (isAwaited ? .milliseconds(100) : .seconds(5)) <= now
         guard report != unchanged || isOld else { return }
         sent = (report, now)
-        for peer in context.peers.all where peer.isConnected { linkUp(peer.id, &context) }
+        for peer in context.peers.all where peer.isConnected {
+            _ = context.send(report, 0, to: peer.id)
+        }
     }
 
-    /// Sends the latest report to a peer.
-    package func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+    /// Sends the latest report to a peer, which may have restarted since it announced its stop.
+    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        reports[peer]?.flags.remove(.isStopping)
         _ = context.send(sent.report, 0, to: peer)
     }
 
     package mutating func record(
-        _ report: RebalanceReport, of node: NodeID, _ context: borrowing NodeContext
+        _ report: RebalanceReport, of node: NodeID, _ context: inout NodeContext
     ) {
-        if node == context.id || context.peers[node] != nil { reports[node] = report }
+        guard let peer = context.peers.position(of: node) else { return }
+        reports[node] = report
+        context.peers.all[peer].recovering = report.recovering
     }
 
     /// Forgets the progress of a disconnected peer, which may restart without it.
@@ -157,6 +166,9 @@ package struct Rebalancer {
         adoptions =
             adoptions.filter { $0.epoch >= oldestJoint } + [(new.epoch, context.now.instant)]
         reports = reports.filter { $0.key == context.id || context.peers[$0.key] != nil }
+        if let state = new.member(context.id)?.state {
+            hasInheritedLeave = state == .leaving && (old == nil || hasInheritedLeave)
+        }
         if new.member(context.id) == nil { leftAt = leftAt ?? context.now.instant }
         if let first = changes.first, first.proposal?.digest == new.digest {
             changes.removeFirst().change.finish(.topology(new), &context)
@@ -175,7 +187,8 @@ package struct Rebalancer {
     /// Must be called periodically.
     package mutating func tick(_ context: inout NodeContext) {
         let isPossible =
-            context.configuration.rebalance.autoRemoveAfter != nil
+            context.configuration.rebalance.autoRemoveAfter.duration(
+                isDisposable: context.areMembersDisposable) != nil
             && view(context)?.canRemoveUnreachableMembers == true
         autoRemoval.update(
             isRemovalPossible: isPossible
@@ -200,11 +213,15 @@ package struct Rebalancer {
     /// Returns the topology to propose, if there is one.
     package mutating func nextTopology(_ context: inout NodeContext) -> Topology? {
         guard let topology = context.topology else { return nil }
-        let isFirst = !hasLeft && topology.council.first { context.isReachable($0) } == context.id
+        let successors = topology.council + topology.members.map(\.id)
+        let isFirst = !hasLeft && successors.first { context.isReachable($0) } == context.id
         guard isFirst || !changes.isEmpty else { return nil }
         let view = ClusterView(topology, reports: reports, context)
         if let requested = requestedTopology(view, &context) { return requested }
-        guard isFirst, view.hasCouncilMajority else { return nil }
+        guard isFirst else { return nil }
+        guard view.hasCouncilMajority else {
+            return view.mayBypassCouncil ? automaticTopology(view, &context) : nil
+        }
         return view.topologyWithFirstSettings ?? automaticTopology(view, &context)
             ?? nextTopology(ofPlanIn: view, &context)
     }
@@ -235,7 +252,8 @@ package struct Rebalancer {
         return nil
     }
 
-    /// Admits the waiting nodes, or removes members that have been dead for too long.
+    /// Removes members that have been dead for too long, admits the waiting nodes, or drains the
+    /// members that are stopping.
     private mutating func automaticTopology(_ view: ClusterView, _ context: inout NodeContext)
         -> Topology?
     {
@@ -247,16 +265,22 @@ package struct Rebalancer {
         // Nodes that start together join in one plan.
         let settling = max(.seconds(1), context.configuration.gossip.probeInterval * 2)
         var changes: [TopologyChange] = []
-        if let delay = settings.autoRemoveAfter, autoRemoval.hasRun(for: delay) {
-            let names = view.removableMembers(downFor: delay).map(view.unitName)
-            if !names.isEmpty { changes.append(.remove(names, force: false)) }
+        if let delay = settings.autoRemoveAfter.duration(isDisposable: view.isDisposable) {
+            let overdue =
+                autoRemoval.hasRun(for: delay) ? view.removableMembers(downFor: delay) : []
+            let names = (overdue + view.membersDelayingLeave).map(view.name)
+            if !names.isEmpty { changes.append(.remove(names, force: view.isDisposable)) }
         }
         // A removal that is refused for lack of space becomes possible after a join.
         if settings.autoJoin, !candidates.ids.isEmpty, candidates.since + settling <= now,
-            view.allowsNewPlan
+            view.hasCouncilMajority, view.allowsNewPlan
         {
             changes.append(.join)
         }
+        // The others may have the space for only some of them.
+        let stopping = view.stoppingProcesses
+        if !stopping.isEmpty { changes.append(.leave(stopping)) }
+        if stopping.count > 1 { changes.append(.leave([stopping[0]])) }
         for change in changes {
             do throws(Failure) {
                 return try view.topology(after: change)

@@ -358,6 +358,11 @@ extension Simulator {
             observe(state, of: machine, process)
         case .resolve, .diagnoseSeeds, .chaos, .credentials, .decode, .accessChanged: break
         case .shutDown: requestStop(of: machine, process, haltReason: nil)
+        case .rejoin(let addresses):
+            guard machine.isInService else {
+                return requestStop(of: machine, process, haltReason: "it was removed")
+            }
+            rejoin(machine, process, through: addresses)
         case .halt(let reason): requestStop(of: machine, process, haltReason: reason)
         case .log(let event):
             log {
@@ -498,6 +503,16 @@ extension Simulator {
         startTracing(machine)
         writeCheckpoint(of: machine, leavesFiles: false)
         drainEffects(machine)
+    }
+
+    /// Closes a node's connections, and lets it start again without its data.
+    private func rejoin(
+        _ machine: SimulatedMachine, _ process: SimulatedProcess, through addresses: [Address]
+    ) {
+        checker.recordCrash(machine.index)
+        breakConnections(to: machine.index)
+        failCalls(at: machine.index)
+        process.node.rejoin(through: addresses)
     }
 
     func restartIfDown(_ index: Int) {

@@ -19,6 +19,8 @@ package indirect enum SettingKind: Hashable, Sendable {
     /// A number and a unit: ms, s, m, h or d.
     case duration(ClosedRange<Duration>)
     case choice([String])
+    /// One of some words, or a value of another kind.
+    case keyword([String], or: SettingKind)
     /// A probability, written as a percentage such as `0.5%`.
     case percentage
     /// A host name or IP address, without a port.
@@ -57,6 +59,8 @@ package indirect enum SettingKind: Hashable, Sendable {
         case .bytes: "BYTES"
         case .duration: "DURATION"
         case .choice(let choices): choices.joined(separator: "|")
+        case .keyword(let words, let kind):
+            ([kind.placeholder ?? "VALUE"] + words).joined(separator: "|")
         case .percentage: "PERCENT"
         case .host: "HOST"
         case .address(let port): port == nil ? "HOST:PORT" : "HOST[:PORT]"
@@ -86,6 +90,8 @@ package indirect enum SettingKind: Hashable, Sendable {
                 + " \(DurationFormat.text(range.upperBound)), such as "
                 + (range.contains(.milliseconds(500)) ? "500ms, 2s or 5m" : "2s or 5m")
         case .choice(let choices): choices.alternatives
+        case .keyword(let words, let kind):
+            "\(words.joined(separator: ", ")), or \(kind.expectedDescription)"
         case .percentage: "a percentage from 0% to 100%, such as 0.5%"
         case .host: "a host name or an IP address, without a port"
         case .address(let port):
@@ -143,6 +149,7 @@ package indirect enum SettingKind: Hashable, Sendable {
         case .bytes(let range): ByteSizeFormat.parse(part).map(range.contains) ?? false
         case .duration(let range): DurationFormat.parse(part).map(range.contains) ?? false
         case .choice(let choices): choices.contains(part.lowercased())
+        case .keyword(let words, let kind): words.contains(part.lowercased()) || kind.accepts(part)
         case .percentage: PercentFormat.parse(part) != nil
         case .host: Address.isValid(host: part)
         case .address(let port): AddressFormat.parse(part, port: port) != nil

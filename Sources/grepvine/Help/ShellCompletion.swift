@@ -34,7 +34,7 @@ enum ShellCompletion {
     static func choices(of kind: SettingKind) -> [String]? {
         switch kind {
         case .toggle: []
-        case .choice(let words): words
+        case .choice(let words), .keyword(let words, _): words
         case .list(let kind), .repeated(let kind): choices(of: kind)
         default: nil
         }

@@ -20,7 +20,8 @@ extension Command {
                 + " forms. Afterwards `grepvine config set` changes them.",
             "A node that listens beyond loopback needs --tls-dir (see `grepvine certs create`)"
                 + " or --insecure.",
-            "SIGTERM or SIGINT shuts the node down gracefully; a second signal exits immediately.",
+            "SIGTERM or SIGINT shuts the node down gracefully; a second signal exits immediately."
+                + " A node without --data first hands its partitions to the other members.",
             "Exit code 2 means that a restart cannot help, as with invalid settings. Code 5 means"
                 + " that it may, as with a port that is in use.",
         ]

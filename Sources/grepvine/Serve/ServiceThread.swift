@@ -54,7 +54,7 @@ final class ServiceThread: @unchecked Sendable {
         // Recovery can be interrupted at any point, and nothing has been served yet.
         guard !servers.isEmpty else { _exit(0) }
         post(.stop)
-        for server in servers { server.stop() }
+        for server in servers { server.shutDown() }
     }
 
     private func post(_ event: ServiceState.Event) {

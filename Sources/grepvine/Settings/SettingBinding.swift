@@ -1,6 +1,6 @@
 import GrepvineDistCore
 package import GrepvineReplication
-import GrepvineServer
+package import GrepvineServer
 package import GrepvineTools
 
 /// Binds a setting to a property of `ServerConfiguration`. The property's initial value is also the
@@ -41,6 +41,25 @@ extension FsyncPolicy: SettingValue {}
 extension NodeConfiguration.Compression: SettingValue {}
 extension NodeConfiguration.RESPMode: SettingValue {}
 extension GossipEncryption: SettingValue {}
+extension NodeRebalanceSettings.RemovalQuorum: SettingValue {}
+
+extension NodeRebalanceSettings.RemovalDelay: SettingValue {
+    package static func parse(_ input: SettingInput) -> Self? {
+        input.text.flatMap(SettingSyntax.removalDelay.parse)
+    }
+
+    package func text(as kind: SettingKind) -> String? { SettingSyntax.removalDelay.format(self) }
+}
+
+extension GrepvineShutdown: SettingValue {
+    package static func parse(_ input: SettingInput) -> Self? {
+        input.text?.lowercased() == "off" ? .stop : Duration.parse(input).map(leave)
+    }
+
+    package func text(as kind: SettingKind) -> String? {
+        if case .leave(let timeout) = self { timeout.text(as: kind) } else { "off" }
+    }
+}
 
 extension LogEvent.Level: SettingValue {
     package static func parse(_ input: SettingInput) -> Self? {

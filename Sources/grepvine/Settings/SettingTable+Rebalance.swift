@@ -10,10 +10,17 @@ extension Setting {
             "Whether new nodes join by themselves. With off, a new node waits until an operator "
                 + "admits it."),
         Setting(
-            key: "auto.remove_after", .duration(ClusterSetting.removalDelayRange),
+            key: "auto.remove_after",
+            .keyword(["auto", "never"], or: .duration(ClusterSetting.removalDelayRange)),
             to: \.node.rebalance.autoRemoveAfter, .cluster, for: nodes,
             "How long a member must be dead before it is removed and its replicas are restored "
-                + "on the others. Default: never."),
+                + "on the others. auto is 30s with --eviction s3fifo and without --data, and "
+                + "otherwise never."),
+        Setting(
+            key: "auto.remove_quorum", .choice(of: NodeRebalanceSettings.RemovalQuorum.self),
+            to: \.node.rebalance.autoRemoveQuorum, .cluster, for: nodes,
+            "Members that a cache needs to remove dead ones. With any, both sides of a network "
+                + "partition continue, and can grant the same lock."),
         Setting(
             key: "rebalance.bandwidth", .bytes(ClusterSetting.bandwidthRange),
             to: \.node.rebalance.bandwidth, .limits, for: nodes,

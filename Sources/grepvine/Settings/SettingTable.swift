@@ -59,6 +59,12 @@ extension Setting {
             "Text that an automatic restart does not change, such as a pod's UID. A node that has "
                 + "left joins again only with another value."),
         Setting(
+            key: "leave.timeout",
+            .keyword(["off"], or: .duration(.milliseconds(1)...(.seconds(86_400)))),
+            to: \.shutdown, .cluster, for: serveCommands,
+            "Time limit for handing over the node's partitions after SIGTERM. With off, the node "
+                + "stops at once and remains a member. Default: 25s, or off with --data."),
+        Setting(
             key: "replace", .text("MEMBER"), to: \.node.replaces, .cluster, for: serveCommands,
             "Dead member that this node replaces, as `grepvine members` names it. Needed only if "
                 + "this node has a different name; ignored once it has joined."),

@@ -29,7 +29,6 @@ struct Catalog {
         if !settings.seeds.isEmpty { configuration.node.expectedNodes = settings.seeds.count }
         configuration.node.limits.maxMemory = 256 << 20
         configuration.node.limits.eviction = .s3fifo
-        configuration.shutdown = .leave(timeout: .seconds(60))
         configuration.hooks = hooks
 
         // The closure starts when the node is ready. The node leaves when the closure returns.

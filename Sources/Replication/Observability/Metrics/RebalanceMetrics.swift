@@ -10,6 +10,7 @@ package struct RebalanceMetrics: Sendable {
     package var retriedTransfers: UInt64 = 0
     package var throttledRequests: UInt64 = 0
     package var cancelledMoves: UInt64 = 0
+    package var resetPartitions: UInt64 = 0
     package var droppedRecords: UInt64 = 0
     package var reroutedRequests: UInt64 = 0
     package var preemptedProposals: UInt64 = 0

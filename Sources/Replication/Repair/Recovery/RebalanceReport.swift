@@ -22,6 +22,8 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         package static let isVoter = Flags(rawValue: 8)
         /// The node evicts to make room for the partitions that it receives.
         package static let evicts = Flags(rawValue: 16)
+        /// The node is shutting down, and cannot take the partitions of others.
+        package static let isStopping = Flags(rawValue: 32)
     }
 
     package var flags: Flags = []

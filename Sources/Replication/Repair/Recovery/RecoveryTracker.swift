@@ -47,14 +47,19 @@ package struct RecoveryTracker: Sendable {
     }
 
     /// Records that all of the peer's data for the partition has been merged locally.
+    ///
+    /// - Returns: True if that ends the recovery, although too few peers were in sync to have every
+    ///   acknowledged write.
+    @discardableResult
     package mutating func recordReconciled(
         _ partition: Partition, with peer: NodeID, isPeerInSync: Bool
-    ) {
+    ) -> Bool {
         guard var peers = progress[Int(partition.number)], sources(of: partition).contains(peer)
-        else { return }
+        else { return false }
         peers.reconciled.insert(peer)
         if isPeerInSync { peers.inSync.insert(peer) }
         updateProgress(partition, peers)
+        return isInSync(partition) && peers.inSync.count < needed(for: partition)
     }
 
     /// Records a copy that may lack records, so that the other peers are tried first.

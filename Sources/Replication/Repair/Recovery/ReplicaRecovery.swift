@@ -20,6 +20,10 @@ package struct ReplicaRecovery {
     /// Whether each peer was in sync at its first reply. Later replies do not show whether data
     /// survived, because peers that all lost their data recover from each other.
     private var peerWasInSync: [NodeID: Bool] = [:]
+    /// When the recovery of all partitions began; nil once it has ended.
+    private var restartedAt: Instant?
+    /// A timestamp above the writes that were lost in that restart, once a reset has needed one.
+    private var resetLimit: HybridTimestamp?
     private(set) var queue: [PullTask] = []
     private var queued: Set<PullTask> = []
     var active: [UInt64: PartitionPull] = [:]
@@ -150,6 +154,7 @@ extension ReplicaRecovery {
         replica.recordAbsence(context)
         replica.partitions.beginRecovery(ofAllIn: topology, as: context.id)
         for partition in Partition.all { replica.moves.restart(partition) }
+        (restartedAt, resetLimit) = (context.now.instant, nil)
         clearPeerStates()
         guard replica.recoveringCount > 0 else { return logRecoveryFinished(&context, replica) }
         context.log(.info, "recovery-started", ["partitions": .count(replica.recoveringCount)])
@@ -205,7 +210,10 @@ extension ReplicaRecovery {
         for partition in replica.withheld.partitions {
             replica.settleWithheldRecords(in: partition, &context)
         }
-        if replica.recoveringCount == 0 { replica.withheld.stop() }
+        if replica.recoveringCount == 0 {
+            replica.withheld.stop()
+            restartedAt = nil
+        }
         resume(&context, replica)
         advanceMoves(&context, &replica)
     }
@@ -446,8 +454,9 @@ extension ReplicaRecovery {
         } else if pull.mayLackRoots {
             replica.partitions.recordIncompleteCopy(pull.partition, from: pull.peer)
         } else {
-            replica.partitions.recordCopy(
+            let mayLackWrites = replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
+            if mayLackWrites { resetIfDisposable(pull.partition, &context, &replica) }
             replica.partitions.recoveredAt = context.clock.latest
         }
         if replica.settleWithheldRecords(in: pull.partition, &context) {
@@ -462,11 +471,28 @@ extension ReplicaRecovery {
         context.events.append(.metadataChanged)
     }
 
+    /// Gives up a cache's older records after a quorum of their owners has restarted, because the
+    /// copies may be stale (rule M7). The other owners follow as after a missed flush (rule T5).
+    private mutating func resetIfDisposable(
+        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let restartedAt, context.areMembersDisposable else { return }
+        let time = context.now.wall + (restartedAt - context.now.instant) + VersionClock.tolerance
+        let limit = resetLimit ?? HybridTimestamp(time).partialLimit(round: context.nextID())
+        resetLimit = limit
+        guard replica.horizons[partition].stable < limit else { return }
+        replica.reset(partition, upTo: limit)
+        context.markDirty(partition)
+        context.metrics.rebalance.resetPartitions += 1
+        context.warn("partitions-reset", ["reason": "several owners restarted together"])
+    }
+
     /// Logs the end of recovery, as a warning if the data was lost because all owners of an
     /// in-memory cluster restarted together.
     private mutating func logRecoveryFinished(
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
+        restartedAt = nil
         let documents = LogValue.count(replica.store.statistics.liveKeys)
         guard !replica.isPersistent, !peerWasInSync.values.contains(true) else {
             return context.log(.info, "recovery-finished", ["documents": documents])

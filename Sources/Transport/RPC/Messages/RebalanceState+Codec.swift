@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 extension MsgpackWriter {
     mutating func write(_ state: RebalanceState) {
-        writeArray(count: 4)
+        writeArray(count: state.resets.isEmpty ? 4 : 5)
         writeArray(count: state.moves.count)
         for (partition, move) in state.moves.sorted(by: { $0.key < $1.key }) {
             writeArray(count: 3)
@@ -18,6 +18,13 @@ extension MsgpackWriter {
             writeArray(count: 2)
             write(UInt64(partition.number))
             write(count: count)
+        }
+        guard !state.resets.isEmpty else { return }
+        writeArray(count: state.resets.count)
+        for (partition, limit) in state.resets.sorted(by: { $0.key < $1.key }) {
+            writeArray(count: 2)
+            write(UInt64(partition.number))
+            write(limit.rawValue)
         }
     }
 
@@ -53,7 +60,8 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     mutating func readRebalanceState() throws(MsgpackError) -> RebalanceState {
-        try enterArray(exactly: 4)
+        let count = try readArrayCount()
+        guard count == 4 || count == 5 else { throw .invalid("a rebalance state") }
         var state = RebalanceState()
         for _ in 0..<(try readArrayCount()) {
             try enterArray(exactly: 3)
@@ -67,6 +75,12 @@ extension MsgpackReader {
             try enterArray(exactly: 2)
             let partition = try readPartitionNumber()
             state.staleOwners[partition] = try readCount()
+        }
+        for _ in 0..<(count == 5 ? try readArrayCount() : 0) {
+            try enterArray(exactly: 2)
+            let (partition, limit) = (try readPartitionNumber(), try readUInt())
+            guard limit <= Int64.max else { throw .invalid("a 63-bit timestamp") }
+            state.resets[partition] = HybridTimestamp(rawValue: limit)
         }
         return state
     }

@@ -37,10 +37,23 @@ struct TopologyChangeTests {
 
     @Test(
         "a second plan is refused",
-        arguments: [TopologyChange.join, .leave(["n1"]), .set(name: "replicas", value: "2")])
+        arguments: [TopologyChange.join, .set(name: "replicas", value: "2")])
     func secondPlan(_ change: TopologyChange) throws {
         let view = try ClusterView.healthy(members: 5).starting(.leave(["n5"])).offering(6)
         expectRefusal(change, in: view, .conflict, "a rebalance is in progress")
+    }
+
+    @Test("a leave joins the plan in progress")
+    func leaveDuringJoin() throws {
+        let joining = try ClusterView.healthy(members: 3).offering(4).starting(.join)
+        let next = try joining.starting(.leave(["n1"])).topology
+        #expect(next.members.map(\.state) == [.leaving, .active, .active, .joining])
+        #expect(next.incomingPartitions(of: ClusterView.id(4)) == Partition.count)
+        #expect(next.council.count == 3)
+        var cache = joining
+        cache.isDisposable = true
+        let replaced = try cache.starting(.leave(["n1", "n2", "n3"])).topology
+        #expect(replaced.council == [ClusterView.id(4)])
     }
 
     @Test("repeating a change that has started does nothing")
@@ -88,6 +101,11 @@ struct TopologyChangeTests {
         expectRefusal(.leave(["p3"]), in: view(replicas: 3), .badRequest, "2 of the 3 replicas")
         let next = try view(replicas: 2).starting(.leave(["p3"])).topology
         #expect(next.members.filter { $0.state == .leaving }.map(\.name) == ["n5", "n6"])
+        for name in ["p3", "n6"] {
+            let fewerCores = view(replicas: 3).killing(6)
+            let members = try fewerCores.starting(.remove([name], force: false)).topology.members
+            #expect(members.map(\.name) == ["n1", "n2", "n3", "n4", "n5"])
+        }
     }
 
     @Test("a plan is refused if a receiver lacks the space for it")
