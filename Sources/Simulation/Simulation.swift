@@ -120,6 +120,7 @@ extension Simulator {
         checkSpans()
         stalledClients.checkClientMemory()
         checkSlowTransfer()
+        if plan.topologyScript?.isUnattended == true { checkWritableKeys() }
         if plan.evictingMemory != nil, plan.bandwidth == nil, violations.isEmpty,
             let machine = machinesInService.randomElement(using: &random)
         {

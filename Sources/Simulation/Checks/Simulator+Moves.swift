@@ -67,10 +67,27 @@ extension Simulator {
         for member in removed where machine(of: member.id)?.isInService == true {
             violations.append("epoch \(new.epoch) removes \(member.name), which is not lost (M5)")
         }
+        let reset = new.rebalance.resets.filter { old.rebalance.resets[$0] != $1 }
+        if !reset.isEmpty {
+            count("reset of partitions")
+            for machine in machines { followers.markUnproven(machine.index) }
+        }
+        acknowledgedWrites = acknowledgedWrites.filter { reset[Partition(of: $0.key)] == nil }
         for key in workload.keys {
             guard let write = acknowledgedWrites[key] else { continue }
             count("write checked at a removal")
             checkOwners(hold: write, of: key, in: new, rule: "M5")
+        }
+    }
+
+    /// Checks that a cluster which has healed by itself accepts a write of every key.
+    func checkWritableKeys() {
+        for (index, key) in workload.keys.enumerated() {
+            let succeeded = checker.succeeded
+            call(
+                .init(.set(value: Array("last \(index)".utf8), expiry: nil), key, .quorum),
+                of: index % clients.count, at: random.pick(machinesInService))
+            wait(until: "the last write of \(key)", atMost: 5) { $0.checker.succeeded > succeeded }
         }
     }
 

@@ -156,6 +156,7 @@ package struct SimulationPlan: Sendable {
         addDatabaseFlushes(seed: seed)
         addClockRewinds(seed: seed)
         addVolatileEviction(seed: seed)
+        addDisposableMembers(seed: seed)
         hasEncodedValues = seed % 5 == 2 && memoryLimit == nil
         hasRandomSlices = true
         addStalledClients(seed: seed)
@@ -225,6 +226,20 @@ package struct SimulationPlan: Sendable {
         if evictsBallast { changesExpiries = false }
     }
 
+    /// Lets the machines of some caches come and go without an operator.
+    private mutating func addDisposableMembers(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 36 << 56)
+        guard evictingMemory != nil, !evictsOnlyExpiring, !isPersistent, !hasLargeClockSkew,
+            bandwidth == nil, random.oneIn(2)
+        else { return }
+        let script = TopologyScript(cacheFrom: &random)
+        add(script, &random)
+        (replicas, disks) = (3, disks.map { _ in false })
+        guard script.scenario == .damagedCache else { return }
+        // A third failure would take the council's majority.
+        faultSchedules.removeAll { ![.lossy, .slow, .reset].contains($0.fault) }
+    }
+
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
     private mutating func addRemovals(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 14 << 56)
@@ -237,6 +252,8 @@ package struct SimulationPlan: Sendable {
         add(script, &random)
         if script.scenario == .twoOfFiveReplicas { replicas = 5 }
         guard script.scenario == .automaticRemoval else { return }
+        // A cache would not keep the members that these scripts expect it to keep.
+        if !isPersistent { evictingMemory = nil }
         // Other faults could keep a member away for so long that it is rightly removed.
         faultSchedules.removeAll { ![.lossy, .slow, .reset].contains($0.fault) }
         faultPhaseDuration += TopologyScript.autoRemoveAfter * 4
@@ -413,6 +430,9 @@ package struct SimulationPlan: Sendable {
             configuration.limits.maxMemory = evictingMemory
             configuration.limits.eviction = .s3fifo
             configuration.limits.evictionHistorySize = 1
+        }
+        if topologyScript?.scenario == .damagedCache {
+            configuration.rebalance.autoRemoveAfter = .after(TopologyScript.autoRemoveAfter)
         }
         if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
         if let fullMemory { configuration.limits.maxMemory = fullMemory }

@@ -35,7 +35,11 @@ extension Simulator {
         guard let topology = topologies.latest, clusterOperator.pausedUntil <= now else { return }
         guard clusterOperator.hasBegunStep else { return begin(step, in: topology) }
         if continueRemovals(of: step, in: topology) { return }
-        if let plan = topology.plan {
+        if step == .replace, topology.member(clusterOperator.subjects[1].id) != nil,
+            topology.member(clusterOperator.subjects[0].id)?.state == .active
+        {
+            submit(.leave([clusterOperator.subjects[0].name]))
+        } else if let plan = topology.plan {
             guard let percent = step.abortPercent, !plan.isRollback,
                 topology.remainingMoves * 100 <= plan.moveCount * percent
             else { return }
@@ -56,8 +60,15 @@ extension Simulator {
             machine.configuration.expectedNodes = nil
             machine.configuration.seeds = addresses
         }
-        let minMembers = max(topology.replicas, plan.topologyScript?.minMembers ?? 1)
+        let minMembers =
+            plan.topologyScript?.isUnattended == true
+            ? 1 : max(topology.replicas, plan.topologyScript?.minMembers ?? 1)
         switch step {
+        case .replace:
+            let spare = machines[clusterOperator.nextSpare]
+            clusterOperator.nextSpare += 1
+            clusterOperator.subjects = [random.pick(machinesInService), spare]
+            commission(spare)
         case .join, .abortedJoin:
             let first = clusterOperator.nextSpare
             clusterOperator.nextSpare += step.spares
@@ -65,7 +76,7 @@ extension Simulator {
             for machine in clusterOperator.subjects { commission(machine) }
         case .rejoin:
             guard restartFormerMember(clusterOperator.subjects[0], in: topology) else { return }
-        case .removeTwo, .removeBesideAbsentMember, .automaticRemoval:
+        case .removeTwo, .removeBesideAbsentMember, .automaticRemoval, .loseTwo:
             guard beginRemovals(of: step) else { return }
         case .staleReplicas(let count): beginStaleness(of: count)
         case .outage: beginOutage()
@@ -113,8 +124,9 @@ extension Simulator {
         case _ where clusterOperator.hasAborted: true
         case .join, .rejoin, .abortedJoin: subjects.allSatisfy { topology.member($0.id) != nil }
         case .leave, .leaveAgain, .abortedLeave, .remove, .removeTwo, .removeBesideAbsentMember,
-            .automaticRemoval:
+            .automaticRemoval, .loseTwo:
             subjects.allSatisfy { topology.member($0.id) == nil }
+        case .replace: topology.member(subjects[0].id) == nil
         case .staleReplicas, .outage: true
         case .enableAutomaticRemoval: Self.removesAutomatically(topology)
         case .setReplicas(let replicas): topology.replicas == replicas
@@ -144,6 +156,8 @@ extension Simulator {
         case .join, .rejoin, .abortedJoin:
             count(clusterOperator.subjects.count > 1 ? "join of several nodes" : "join")
         case .leave, .leaveAgain, .abortedLeave: count("leave")
+        case .replace: count("leave during a join")
+        case .loseTwo: count("loss of two disposable members")
         case .setReplicas: count("change of replicas")
         case .staleReplicas, .enableAutomaticRemoval: break
         case .outage: count("outage with automatic removal")
@@ -200,7 +214,7 @@ extension Simulator {
 /// The operator's steps that destroy machines or cut them off.
 extension Simulator {
     private static func removesAutomatically(_ topology: Topology) -> Bool {
-        topology.settings.values["auto-remove-after"] ?? "never" != "never"
+        topology.settings.values["auto-remove-after"] ?? "auto" != "auto"
     }
 
     /// Takes machines out of service if the cluster can afford to lose them, and returns whether it
@@ -241,7 +255,7 @@ extension Simulator {
         guard step.victims > 0 else { return false }
         let names = clusterOperator.subjects.filter { topology.member($0.id) != nil }.map(\.name)
         guard !names.isEmpty else { return tryRemovingAbsentMember(in: topology) }
-        guard step != .automaticRemoval else { return true }
+        guard step != .automaticRemoval, step != .loseTwo else { return true }
         // An owner that began to recover after the destruction waits for the destroyed ones.
         let force =
             clusterOperator.wasWarnedOfDataLoss

@@ -12,6 +12,8 @@ package struct TopologyScript: Sendable {
         case twoOfFiveReplicas = "removal of two of five replicas"
         case secondRemoval = "second removal"
         case automaticRemoval = "automatic removal"
+        case redeployedCache = "redeployed cache"
+        case damagedCache = "cache that loses two machines"
     }
 
     /// One change. The operator chooses its machines when it begins, and skips a change that the
@@ -36,6 +38,10 @@ package struct TopologyScript: Sendable {
         case enableAutomaticRemoval
         /// Destroys a machine and waits until the cluster has removed its member.
         case automaticRemoval
+        /// Destroys two machines of a cache, and waits until it has removed their members.
+        case loseTwo
+        /// Starts a spare machine, and makes another one leave while it joins.
+        case replace
         /// Cuts all links for longer than `autoRemoveAfter`, and restores those of one machine
         /// last.
         case outage
@@ -85,6 +91,21 @@ package struct TopologyScript: Sendable {
         }
     }
 
+    /// Creates a script for disposable members, which only start, stop and fail.
+    init(cacheFrom random: inout SeededGenerator) {
+        scenario = random.pick([.redeployedCache, .damagedCache])
+        if scenario == .damagedCache {
+            (founders, steps) = (5, [.staleReplicas(2), .loseTwo])
+        } else {
+            (founders, steps) = (
+                3, random.pick([[.replace, .replace], [.leave, .leave, .join(2)]])
+            )
+        }
+    }
+
+    /// Whether the cluster must cope without any administrative command.
+    var isUnattended: Bool { scenario == .redeployedCache || scenario == .damagedCache }
+
     /// Creates a script with a single join.
     init(founders: Int, joining: Int) {
         (scenario, self.founders, steps) = (.mixed, founders, [.join(joining)])
@@ -107,7 +128,7 @@ package struct TopologyScript: Sendable {
     var mayReturnPartitions: Bool { steps.count > 1 || steps.contains { $0.abortPercent != nil } }
 
     /// The fewest members that the cluster has at any time.
-    var minMembers: Int { scenario == .oneToThree || scenario == .threeToOne ? 1 : 3 }
+    var minMembers: Int { [.oneToThree, .threeToOne, .redeployedCache].contains(scenario) ? 1 : 3 }
 }
 
 extension TopologyScript.Step {
@@ -115,7 +136,7 @@ extension TopologyScript.Step {
     var spares: Int {
         switch self {
         case .join(let count): count
-        case .abortedJoin: 1
+        case .abortedJoin, .replace: 1
         default: 0
         }
     }
@@ -124,7 +145,7 @@ extension TopologyScript.Step {
     var victims: Int {
         switch self {
         case .remove, .removeBesideAbsentMember, .automaticRemoval: 1
-        case .removeTwo: 2
+        case .removeTwo, .loseTwo: 2
         default: 0
         }
     }
