@@ -7,6 +7,7 @@ import json
 import os
 import secrets
 import ssl
+import time
 
 from harness import BINARY, HOST, TIMEOUT, Failure, free_port, installing, require, run, wait_until
 
@@ -157,7 +158,9 @@ class Kubelet:
             return {"phase": phase, "podIP": self.start(name, pod)}
         ready = str(self.is_ready(name))
         if pod["status"]["phase"] == "Running" and condition(pod, "Ready").get("status") != ready:
-            return {"conditions": [{"type": "Ready", "status": ready}]}
+            # minReadySeconds counts from this time.
+            now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+            return {"conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": now}]}
         return None
 
 
