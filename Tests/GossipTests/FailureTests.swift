@@ -173,6 +173,16 @@ struct FailureTests {
         for index in 0..<5 { #expect(network.eventKinds(about: 5, at: index) == [.left]) }
     }
 
+    @Test("all members hear of a leave although the process exits at once, and nobody passes it on")
+    func leaveAndExit() {
+        var network = TestNetwork(seed: 12)
+        network.form(12)
+        network.with(11) { $0.leave(now: $1, into: &$2) }
+        network.crash(11)
+        network.run(for: .milliseconds(5))
+        for index in 0..<11 { #expect(network.liveness(of: 11, at: index) == .left) }
+    }
+
     @Test(
         "two survivors of five confirm each other's suspicions well before the maximum timeout",
         .long)

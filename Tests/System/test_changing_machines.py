@@ -55,6 +55,17 @@ def test_a_stopped_node_leaves_unless_that_is_turned_off(new_cluster):
     assert second.metrics()["topology_members"] == 2
 
 
+def test_a_node_with_only_seeds_does_not_keep_the_others_from_forming(cluster):
+    founders = cluster.create(3)
+    for node in founders[:2]:
+        cluster.launch(node)
+    cluster.add(1)
+    wait_until("the founders see it", lambda: founders[0].metrics()['members{state="alive"}'] == 3)
+    cluster.launch(founders[2])
+    cluster.await_members()
+    assert founders[0].metrics()["topology_members"] == 4
+
+
 def test_nodes_that_stop_together_do_not_wait_for_each_other(new_cluster):
     cluster = new_cluster(*CACHE, "--leave-timeout", "1h")
     stop(cluster, *cluster.start(4))

@@ -146,17 +146,21 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Announces that this node is leaving the cluster permanently. Gossip continues until
-    /// `isDrained`.
+    /// Announces that this node is leaving the cluster permanently. Every live member is told at
+    /// once, because the process may exit now, and so may the members that would pass the news on.
+    /// Gossip continues until `isDrained`.
     package mutating func leave(now: Instant, into effects: inout [GossipEffect]) {
         guard !hasLeft else { return }
         updateSelf {
             $0.state.liveness = .left
             $0.since = now
         }
-        disseminate(id, .state)
-        nextGossip = now
-        gossip(now: now, into: &effects)
+        for peer in table.peers where peer.id != id && peer.liveness.isLive {
+            disseminate(id, .state)
+            send(
+                .gossip, to: peer.address, about: peer.id, limit: configuration.maxPacketSize,
+                into: &effects)
+        }
         schedule(now: now)
     }
 

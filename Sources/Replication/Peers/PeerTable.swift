@@ -84,6 +84,8 @@ package struct PeerState {
     package var isReportCurrent = false
     /// The partitions that the peer has last reported as recovering.
     package var recovering = PartitionSet()
+    /// Whether the peer has reported that it is shutting down.
+    package var isStopping = false
     /// When the last frame from the peer arrived, or part of one.
     package var lastFrameAt: Instant
     var link = LinkProgress()

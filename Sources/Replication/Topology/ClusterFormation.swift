@@ -38,6 +38,9 @@ package struct ClusterFormation {
     /// them.
     private static let seedGracePeriod = Duration.seconds(5)
 
+    /// The `view` of a node without `expectedNodes`. All hashes are odd.
+    private static let onlyJoins: UInt64 = 2
+
     /// Forms a single-node cluster if no seeds are configured.
     package mutating func formAlone(_ context: inout NodeContext) -> Topology? {
         context.configuration.seeds.isEmpty ? form([context.ownMember], &context) : nil
@@ -50,13 +53,15 @@ package struct ClusterFormation {
     )
         -> Topology?
     {
-        guard context.topology == nil, let expected = context.configuration.expectedNodes else {
+        guard context.topology == nil else { return nil }
+        guard let expected = context.configuration.expectedNodes else {
+            view = Self.onlyJoins
+            updateMetadata(&context, replica)
             return nil
         }
         let alive = context.gossip.members.filter { $0.id != context.id && $0.liveness == .alive }
-        let others = alive.filter { $0.metadata.clusterID == NodeID.none }
-        let seesCluster = others.count < alive.count
-        if seesCluster {
+        let others = alive.filter(Self.mayFound)
+        if alive.contains(where: { $0.metadata.clusterID != NodeID.none }) {
             guard foreignTopology == nil, context.gossip.unreachableSeeds.isEmpty,
                 Self.seedClusters(context).isEmpty
             else { return nil }
@@ -71,6 +76,11 @@ package struct ClusterFormation {
         else { return nil }
         let members = [context.ownMember] + others.map { Member($0) }
         return form(members.sorted { $0.id < $1.id }, &context)
+    }
+
+    /// Whether a node has no cluster and may take part in forming one.
+    private static func mayFound(_ member: MemberSnapshot) -> Bool {
+        member.metadata.clusterID == NodeID.none && member.metadata.viewDigest != onlyJoins
     }
 
     /// The initial members that this node does not see alive.
@@ -483,7 +493,7 @@ extension ClusterFormation {
                 + " \(missing.shortList) to form it" + silent
         }
         let seen = context.gossip.members.filter {
-            $0.liveness == .alive && $0.metadata.clusterID == NodeID.none
+            $0.liveness == .alive && Self.mayFound($0)
         }.map(\.name)
         return "waiting until \(expected) nodes see one another; this one sees \(seen.count)"
             + " (\(seen.shortList))" + silent

@@ -12,7 +12,7 @@ package struct ClusterView {
     var recovering: Set<NodeID> = []
     /// For each member that gossip has declared dead or departed, how long ago that was.
     var downFor: [NodeID: Duration] = [:]
-    /// The members in `downFor` that have announced their exit.
+    /// The members in `downFor` that have announced their exit, or that they were stopping.
     var exited: Set<NodeID> = []
     /// The latest report of each node, including this one.
     var reports: [NodeID: RebalanceReport] = [:]
@@ -51,7 +51,10 @@ package struct ClusterView {
                 reachable.insert(member.id)
             } else if let seen, !seen.liveness.isLive {
                 downFor[member.id] = context.now.instant - seen.since
-                if seen.liveness == .left { exited.insert(member.id) }
+                if seen.liveness == .left || reports[member.id]?.flags.contains(.isStopping) == true
+                {
+                    exited.insert(member.id)
+                }
             }
         }
         for (id, report) in reports.sorted(by: { $0.key < $1.key })

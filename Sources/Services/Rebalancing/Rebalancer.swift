@@ -136,6 +136,7 @@ package struct Rebalancer {
         guard let peer = context.peers.position(of: node) else { return }
         reports[node] = report
         context.peers.all[peer].recovering = report.recovering
+        context.peers.all[peer].isStopping = report.flags.contains(.isStopping)
     }
 
     /// Forgets the progress of a disconnected peer, which may restart without it.

@@ -635,11 +635,18 @@ extension ReplicaRecovery {
         if replica.moves.dropCount > 0 { moves.resumeAt = nextDropAt }
     }
 
+    /// The number of partitions to pull at once. A small partition takes a few round trips whatever
+    /// the bandwidth, and a member that is stopping has little time for all of them.
+    private static func concurrency(_ context: borrowing NodeContext) -> Int {
+        let isUrgent = context.peers.all.contains { $0.isStopping && $0.isConnected }
+        return context.configuration.rebalance.concurrency * (isUrgent ? 8 : 1)
+    }
+
     private mutating func startCatchUps(
         _ topology: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         let running = partitions(pulledFor: .catchUp)
-        var slots = context.configuration.rebalance.concurrency - running.count
+        var slots = Self.concurrency(context) - running.count
         var wanted = replica.moves.catchingUp
         wanted.subtract(moves.postponed)
         wanted.subtract(running)
@@ -695,7 +702,7 @@ extension ReplicaRecovery {
     ) {
         let running = partitions(pulledFor: .copy)
         var slots = min(
-            context.configuration.rebalance.concurrency - running.count,
+            Self.concurrency(context) - running.count,
             MovePulls.maxCopiedAhead - replica.moves.copied.count - running.count)
         guard slots > 0 else { return }
         var wanted = replica.moves.learning
