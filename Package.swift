@@ -104,7 +104,8 @@ let package = Package(
             "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CMsgpack", "CVectors"],
             with: inlining),
         library(
-            "DataTypes", safe: true, ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments"],
+            "DataTypes", safe: true,
+            ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments", "CLines"],
             with: inlining),
         library("Gossip", safe: true, ["GrepvineDistCore"]),
         library("Compression", ["CCompression", "CZlib"]),
@@ -188,6 +189,7 @@ let package = Package(
             name: "CLua", path: "Sources/CLua",
             linkerSettings: [.linkedLibrary("lua5.1"), .linkedLibrary("lua5.1-cjson")]),
         .target(name: "CTeddy", path: "Sources/CTeddy", cSettings: [.unsafeFlags(["-O2"])]),
+        .target(name: "CLines", path: "Sources/CLines", cSettings: [.unsafeFlags(["-O2"])]),
         .systemLibrary(name: "CVectors", path: "Sources/CVectors"),
         .systemLibrary(name: "CCompression", path: "Sources/CCompression"),
         // Needs only libcurl's headers: the library is loaded at run time (docs/design/node.md).
@@ -202,7 +204,7 @@ let package = Package(
         tests(
             "DistCore", ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments"],
             exclude: ["Documents/serialized-values.txt"]),
-        tests("DataTypes", ["GrepvineDataTypes", "GrepvineDistCore"]),
+        tests("DataTypes", ["GrepvineDataTypes", "GrepvineDistCore", "GrepvineSearch"]),
         tests("Gossip", ["GrepvineGossip", "GrepvineDistCore"]),
         tests("Search", ["GrepvineSearch", "GrepvineDistCore", "GrepvineDocuments"]),
         tests("Storage", ["GrepvineStorage", "GrepvineDistCore", "CPOSIX", "CLinux"]),

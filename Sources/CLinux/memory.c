@@ -52,6 +52,12 @@ void grepvine_limit_heap_blocks(int size) {
 #endif
 }
 
+void grepvine_disable_fast_bins(void) {
+#ifdef __GLIBC__
+    mallopt(M_MXFAST, 0);
+#endif
+}
+
 void grepvine_trim_heap(void) {
 #ifdef __GLIBC__
     // malloc_trim does not shrink the top of a per-thread arena, which can hold 64 MiB. Allocate

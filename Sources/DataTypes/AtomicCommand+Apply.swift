@@ -12,6 +12,10 @@ extension AtomicCommand {
         /// The maximum size in bytes of a string, and of one element of a collection.
         package var maxValueSize: Int
         package let maxReplySize: Int
+        /// The most bytes of a chunked collection that one command may read at once. By default,
+        /// the reply fits into a frame between nodes.
+        package var maxLoadSize: Int
+        package var chunkSize = ChunkedWrite.defaultChunkSize
         /// Whether a collection under the command's key can be split into chunks. If not,
         /// `maxValueSize` limits the entire collection.
         var allowsChunks = true
@@ -36,8 +40,12 @@ extension AtomicCommand {
             self.maxValueSize = maxValueSize
             self.version = version
             self.maxReplySize = maxReplySize
+            maxLoadSize = min(15 << 20, maxReplySize)
             (self.rules, self.pathType) = (rules, pathType)
         }
+
+        /// A context for looking at a stored value, in which no field has expired.
+        static let inspection = Context(now: WallTime(milliseconds: .min), maxValueSize: .max)
     }
 
     typealias Handler =
@@ -53,7 +61,8 @@ extension AtomicCommand {
 
     static let hiddenCommands: [CommandDefinition] =
         systemCommands + computeCommands + [
-            .hidden(batchName, batchHandler), .hidden(CollectionUpload.commandName, uploadHandler),
+            .hidden(batchName, traits: .editsInPlace, batchHandler),
+            .hidden(CollectionUpload.commandName, uploadHandler),
             trimmedEntryRemoval,
         ]
 
@@ -62,45 +71,18 @@ extension AtomicCommand {
     package var mayWrite: Bool { definition?.isWrite ?? !isCollectionRead }
 
     /// Applies the command to the value and returns the reply. An error reply leaves the value
-    /// unchanged.
+    /// unchanged. If the value's `ChunkCache` is incomplete afterwards, both must be discarded.
     package func apply(to value: inout StoredValue?, _ context: Context) -> CommandReply {
         guard !isNoOp else {
             return value.flatMap { arguments.isEmpty ? .bytes($0.bytes) : nil } ?? .null
         }
-        if let reply = apply(toChunksOf: &value, context) { return reply }
-        if let count = push(to: &value, context) { return .count(count) }
-        if let id = appendEntry(to: &value, context) { return .bytes(id.text) }
-        return apply(toLinesOf: &value, context) ?? applyToAllElements(of: &value, context)
-    }
-
-    /// Applies the command as one of a batch on the same key, so that a collection is parsed only
-    /// once.
-    package func apply(inBatchTo value: inout StoredValue?, _ context: Context)
-        -> CommandReply
-    {
-        if let reply = apply(toChunksOf: &value, context) { return reply }
-        if let reply = apply(toLinesOf: &value, context) { return reply }
-        if !isBatch { value?.parse() }
-        return apply(to: &value, context)
-    }
-
-    /// Runs the command's handler on the entire value and enforces the maximum value size. This is
-    /// the fallback when no fast path applies.
-    func applyToAllElements(of value: inout StoredValue?, _ context: Context) -> CommandReply {
-        guard let handler = definition?.handler else {
+        guard let definition, definition.handler != nil else {
             return .error("ERR '\(name)' is not a single-key command")
         }
-        var changed = value
-        do throws(CommandFailure) {
-            let reply = try handler(&changed, CommandArguments(arguments), context)
-            try changed?.checkSize(context, replacing: value)
-            // Each command of a batch has been checked by itself.
-            if !isBatch { try reply.checkSize(context.maxReplySize) }
-            value = changed
-            return reply
+        do {
+            return try definition.apply(CommandArguments(arguments), to: &value, context)
         } catch {
-            value?.missingChunks = error.missingChunks
-            return error.missingChunks.isEmpty ? error.reply : .null
+            return error.reply
         }
     }
 
@@ -205,26 +187,23 @@ extension AtomicCommand {
     }
 }
 
-extension StoredValue {
-    /// The amount of data in the value and its chunks, for comparing two versions of it. A stream
-    /// entry counts extra, because removing one leaves metadata that can be longer than the entry.
-    package var dataSize: Int {
-        totalSize + (contentType.unchunked == .stream ? 128 * elementCount : 0)
-    }
-
-    private static let countCommands = Dictionary(
-        uniqueKeysWithValues: AtomicCommand.commands.filter { $0.elements == .count }.map {
-            ($0.collection, AtomicCommand($0.name))
-        })
-
-    /// The number of elements of a collection, which needs none of its chunks; 1 for a string.
-    var elementCount: Int {
-        guard let command = Self.countCommands[contentType.unchunked] else { return 1 }
-        var value: StoredValue? = self
-        let context = AtomicCommand.Context(now: WallTime(milliseconds: 0), maxValueSize: .max)
-        guard case .integer(let count) = command.apply(to: &value, context) else {
-            return 1
+extension CommandDefinition {
+    /// Runs the handler of a single-key command, and enforces the limits on value and reply.
+    func apply(
+        _ arguments: CommandArguments, to value: inout StoredValue?,
+        _ context: AtomicCommand.Context
+    ) throws(CommandFailure) -> CommandReply {
+        guard let handler else { throw .syntax }
+        if isWrite, traits.contains(.editsInPlace), context.allowsChunks {
+            return try handler(&value, arguments, context)
         }
-        return Int(count)
+        if collection != nil, collection == value?.contentType.unchunked { value?.parse(context) }
+        var changed = value
+        let reply = try handler(&changed, arguments, context)
+        if isWrite { try changed?.checkSize(context, replacing: value) }
+        // Each command of a batch has been checked by itself.
+        if !traits.contains(.editsInPlace) { try reply.checkSize(context.maxReplySize) }
+        if isWrite { value = changed }
+        return reply
     }
 }

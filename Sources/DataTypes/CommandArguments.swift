@@ -45,6 +45,15 @@ struct CommandArguments {
     /// Parses an argument as a count or an index, clamped to the range of `Int`.
     func count(_ index: Int) throws(CommandFailure) -> Int { Int(clamping: try integer(index)) }
 
+    /// The optional count of a command such as LPOP, 1 by default.
+    var popCount: Int {
+        get throws(CommandFailure) {
+            let number = count > 1 ? try count(1) : 1
+            guard number >= 0 else { throw .notPositive }
+            return number
+        }
+    }
+
     func integer(_ index: Int) throws(CommandFailure) -> Int64 {
         guard let number = Int64(decimal: try self[index]) else { throw .notInteger }
         return number

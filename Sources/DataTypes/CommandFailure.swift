@@ -1,24 +1,39 @@
 import GrepvineDistCore
 
-/// The reason why a command did not run: an error for the client, or chunks that must be loaded
+/// The reason why a command did not run: an error for the client, or input that must be loaded
 /// first.
 struct CommandFailure: Error {
     let text: String
     let code: CommandReply.ErrorCode
-    /// The names of the chunks that the command needs. It is retried once they are loaded.
-    let missingChunks: [[UInt8]]
+    /// Whether the command runs again once the keys or chunks that it has requested are loaded.
+    private(set) var isMissingInput = false
 
     init(text: String, _ code: CommandReply.ErrorCode = .other) {
-        (self.text, self.code, missingChunks) = (text, code, [])
-    }
-
-    init(missingChunks: [[UInt8]]) {
-        (text, code) = ("ERR the command needs chunks that are not loaded", .other)
-        self.missingChunks = missingChunks
+        (self.text, self.code) = (text, code)
     }
 
     var reply: CommandReply { .error(text, code) }
 
+    static let missingInput = {
+        var failure = CommandFailure(text: "ERR the command needs data that is not loaded yet")
+        failure.isMissingInput = true
+        return failure
+    }()
+
+    static func tooLarge(_ subject: String, _ size: Int, limit: Int) -> CommandFailure {
+        CommandFailure(
+            text: "ERR \(subject) would have \(size) bytes, the limit is \(limit)"
+                + " (max-value-size); nothing was written", .tooLarge)
+    }
+
+    static func loadLimit(_ size: Int, limit: Int) -> CommandFailure {
+        CommandFailure(
+            text: "ERR the command would load \(size) bytes of the value, the limit is \(limit);"
+                + " nothing was written")
+    }
+
+    static let corruptChunks = CommandFailure(
+        text: "ERR the collection is corrupt: its chunk index is invalid")
     static let syntax = CommandFailure(text: "ERR syntax error")
     static let notInteger = CommandFailure(
         text: "ERR value is not an integer or out of range", .notInteger)

@@ -24,14 +24,25 @@ extension Int64 {
     var decimal: [UInt8] {
         var digits: [UInt8] = []
         digits.reserveCapacity(20)
-        var rest = magnitude
+        if self < 0 { digits.append(UInt8(ascii: "-")) }
+        digits.append(decimal: magnitude)
+        return digits
+    }
+}
+
+extension [UInt8] {
+    /// Appends the decimal digits of a number.
+    mutating func append(decimal number: UInt64) {
+        var (low, rest) = (count, number)
         repeat {
-            digits.append(UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10))
+            append(UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10))
             rest /= 10
         } while rest > 0
-        if self < 0 { digits.append(UInt8(ascii: "-")) }
-        digits.reverse()
-        return digits
+        var high = count - 1
+        while low < high {
+            swapAt(low, high)
+            (low, high) = (low + 1, high - 1)
+        }
     }
 }
 

@@ -7,7 +7,14 @@ package struct ValueSize: Sendable {
     package let elements: Int
 
     package init(of value: StoredValue) {
-        (bytes, elements) = (value.totalSize, value.elementCount)
+        switch value.parsedForm(.inspection) {
+        case .list(let list): (bytes, elements) = (list.index.bytes, list.count)
+        case .table(let table): (bytes, elements) = (table.bytes, table.count)
+        case .stream(let stream):
+            bytes = stream.chunkIndexes.reduce(value.bytes.count) { $0 + $1.bytes }
+            elements = stream.count
+        case nil: (bytes, elements) = (value.bytes.count, 1)
+        }
     }
 
     package init(bytes: Int) { (self.bytes, elements) = (bytes, 1) }
@@ -43,9 +50,9 @@ package enum ReadExtent: Hashable, Sendable {
             guard let count = command.integer(at: 1) else { return nil }
             self = .atMost(Int(clamping: count.magnitude))
         case _ where definition.isWrite: return nil
-        case .ranks, .range:
+        case .ranks:
             self = command.rankRange ?? command.limit(after: "limit", offset: 2) ?? .unknown
-        case .scoreRange, .lexRange: self = command.limit(after: "limit", offset: 2) ?? .unknown
+        case .bounds: self = command.limit(after: "limit", offset: 2) ?? .unknown
         case .idRange: self = command.limit(after: "count", offset: 1) ?? .unknown
         case .scan:
             guard let limit = command.limit(after: "count", offset: 1) else { return nil }

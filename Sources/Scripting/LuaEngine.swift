@@ -28,16 +28,16 @@ final class LuaEngine: ScriptEngine {
 
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
-        in context: inout TransactionContext, assuming assume: ScriptAssumption
+        in context: inout TransactionContext
     ) -> CommandReply {
-        withoutActuallyEscaping(assume) { assume in
-            let run = LuaScriptRun(context, assume)
-            let reply = withScript(script, for: run, context.permissions) {
-                lua, state, isCompiled in
+        let permissions = context.permissions
+        return withUnsafeMutablePointer(to: &context) { context in
+            let run = LuaScriptRun(context)
+            let reply = withScript(script, for: run, permissions) { lua, state, isCompiled in
                 guard isCompiled else { return run.errorReply(state) }
-                let reply = run.execute(in: lua, state, keys: keys, arguments: arguments)
-                context.endScript(run.context, keepsWrites: run.hasReturned)
-                return reply
+                let savepoint = context.pointee.beginSavepoint()
+                defer { context.pointee.end(savepoint, keepingWrites: run.hasReturned) }
+                return run.execute(in: lua, state, keys: keys, arguments: arguments)
             }
             return reply ?? .error(Self.outOfMemory)
         }

@@ -12,26 +12,28 @@ final class LuaScriptRun {
     private static let maxReplyElements = 1 << 20
 
     private let maxReplyBytes: Int
-    private(set) var context: TransactionContext
+    /// The caller's transaction, which outlives the run.
+    private let transaction: UnsafeMutablePointer<TransactionContext>
     /// Number of elements converted for the reply so far. Shared or cyclic tables could otherwise
     /// make the reply arbitrarily large.
-    private var replyElements = 0
+    @exclusivity(unchecked) private var replyElements = 0
     /// Total length of the reply's strings so far. A reply can refer to one string many times.
-    private var replyBytes = 0
+    @exclusivity(unchecked) private var replyBytes = 0
     /// Whether the script has called `redis.setresp(3)`.
-    private var usesRESP3 = false
+    @exclusivity(unchecked) private var usesRESP3 = false
     /// Whether the script ran to its end without raising an error.
     private(set) var hasReturned = false
-    private let assume: ScriptAssumption
 
-    init(_ context: TransactionContext, _ assume: @escaping ScriptAssumption) {
-        self.context = context
-        self.assume = assume
-        maxReplyBytes = min(context.context.maxReplySize, context.meter.allowance)
+    init(_ transaction: UnsafeMutablePointer<TransactionContext>) {
+        self.transaction = transaction
+        maxReplyBytes = min(
+            transaction.pointee.context.maxReplySize, transaction.pointee.meter.allowance)
     }
 
     /// Counts work. Returns false if the run will be discarded, and so need not continue.
-    func spend(_ steps: Int) -> Bool { context.meter.spend(steps) && context.missingInput == nil }
+    func spend(_ steps: Int) -> Bool {
+        transaction.pointee.meter.spend(steps) && !transaction.pointee.isIncomplete
+    }
 
     /// Runs the function on top of the stack with the given `KEYS` and `ARGV`.
     func execute(
@@ -43,10 +45,10 @@ final class LuaScriptRun {
         guard grepvine_lua_run(lua) == 0 else { return errorReply(state) }
         let reply = reply(-1, state, depth: 0)
         guard replyBytes <= maxReplyBytes else {
-            if replyBytes <= context.context.maxReplySize { context.meter.exceed(.allowance) }
+            let limit = transaction.pointee.context.maxReplySize
+            if replyBytes <= limit { transaction.pointee.meter.exceed(.allowance) }
             return .error(
-                "ERR script reply exceeds the limit of \(context.context.maxReplySize) bytes;"
-                    + " nothing was written")
+                "ERR script reply exceeds the limit of \(limit) bytes; nothing was written")
         }
         hasReturned = true
         return reply
@@ -98,11 +100,7 @@ final class LuaScriptRun {
             lua_type(state, index) == LUA_TNUMBER
                 ? Array(Self.argument(lua_tonumber(state, index)).utf8) : string(index, state)
         }
-        var reply = context.performInScript(command)
-        while case .keys(let keys)? = context.missingInput, let values = assume(keys) {
-            context.assume(values, for: keys)
-            reply = context.performInScript(command)
-        }
+        var reply = transaction.pointee.performInScript(command)
         if reply.size > LuaEngine.maxMemory {
             reply = .error("ERR script exceeded the memory limit")
         }

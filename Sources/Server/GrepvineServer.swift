@@ -20,8 +20,9 @@ package import GrepvineTransport
 /// To run a node for the duration of a closure, use `withServer(_:_:)`.
 public final class GrepvineServer: @unchecked Sendable {
     // Sendable: only the event loop thread touches mutable state. Other threads use `stop`, which
-    // posts to a mailbox, the `lifecycle` and immutable properties. The exception is an
-    // in-process client, which reads from the node while `gate` excludes the event loop.
+    // posts to a mailbox, the `lifecycle` and immutable properties. The exceptions are an
+    // in-process client and a long script, which read from the node while `gate` excludes the
+    // event loop.
 
     /// The maximum size of a value that the wire protocol supports, in bytes (16 MiB).
     public static let maxValueSize = ClusterSetting.valueSizeRange.upperBound
@@ -79,6 +80,11 @@ public final class GrepvineServer: @unchecked Sendable {
     private let credentialThread: TaskThread<CredentialTask.Result>
     private let decodeThread: TaskThread<(Response, RequestID)>
     private let compressionThread: TaskThread<CompressionJob.Result>
+    let transactionThread: TransactionThread
+    /// The values of `NodeEffect.discard`, until their effects have been released.
+    private var discarded: [any Sendable] = []
+    /// When the event loop next pauses for `transactionThread`, if that waits.
+    @exclusivity(unchecked) var nextLoan = Instant.start
     /// Until when only peers and quick requests are served, after a long command.
     @exclusivity(unchecked) private var restEnd = Instant.start
     var eviction = ClientEviction()
@@ -217,6 +223,7 @@ public final class GrepvineServer: @unchecked Sendable {
         // The node bounds the number of password hashes and of decoded reads itself.
         credentialThread = try Worker("\(name)-logins", wakeup: wakeup)
         decodeThread = try Worker("\(name)-decode", wakeup: wakeup)
+        transactionThread = try TransactionThread(name: name, wakeup: wakeup)
         // A cache evicts what this thread has no time for, so it must run on a busy machine too.
         compressionThread = try Worker("\(name)-compress", niceness: 5, wakeup: wakeup)
         coldReadThread = try writeAheadLog.map { [wakeup] _ in
@@ -367,6 +374,9 @@ public final class GrepvineServer: @unchecked Sendable {
         for reports in matchThread.takeReports() { node.handle(.matched(reports), at: now) }
         for report in indexThread.takeReports() { node.handle(.indexed(report), at: now) }
         for result in compressionThread.takeReports() { node.handle(.compressed(result), at: now) }
+        for (execution, id) in transactionThread.takeReports() {
+            node.handle(.executed(execution, id), at: now)
+        }
         handleColdReadsDone()
         for result in credentialThread.takeReports() { node.handle(.credentials(result), at: now) }
         for (response, id) in decodeThread.takeReports() {
@@ -393,6 +403,7 @@ public final class GrepvineServer: @unchecked Sendable {
         coldReadThread?.stop()
         credentialThread.stop()
         decodeThread.stop()
+        transactionThread.stop()
         compressionThread.stop()
         for session in sessions.values { session.connection.close() }
         (sessions, inProcessSessions) = ([:], [:])
@@ -449,8 +460,10 @@ extension Server {
         let timeout: Duration =
             isResting && runnableSessions.isEmpty
             ? .milliseconds(1) : hasWork ? .zero : due - now.instant
+        let isLent = !inProcessSessions.isEmpty || transactionThread.isRunning
+        if isLent { lendNodeIfAwaited() }
         let count =
-            inProcessSessions.isEmpty || hasWork || stopDeadline != nil
+            !isLent || hasWork || stopDeadline != nil
             ? (try? poller.wait(timeout: timeout)) ?? 0
             : pollLendingNode(until: due)
         now = node.advanceClock(SystemClock.now())
@@ -662,6 +675,7 @@ extension Server {
             deliverFastPathReplies()
             lastRepliedSession = nil
         }
+        if !discarded.isEmpty { transactionThread.discard(&discarded) }
     }
 
     private func deliverFastPathReplies() {
@@ -722,6 +736,9 @@ extension Server {
         case .match(let command): _ = matchThread.post(command)
         case .index(let task): buildIndex(task)
         case .compress(let job): _ = compressionThread.post { job.run() }
+        case .execute(let task): execute(task)
+        case .cancelExecution: transactionThread.cancel()
+        case .discard(let value): discarded.append(value)
         case .persist(let state): withDisk { $0.persist(state, &node, now: now.instant) }
         case .log(let event): log.write(event, at: now.wall)
         case .resolve(let name): resolveSeed(name)

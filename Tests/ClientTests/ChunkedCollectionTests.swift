@@ -105,7 +105,7 @@ struct ChunkedCollectionTests {
             // Loading this chunk would fail with `data-loss`.
             var lines = root.value.split(separator: 10, omittingEmptySubsequences: false)
             var fields = lines[1].split(separator: 9, omittingEmptySubsequences: false)
-            fields[1] = Array("forged".utf8)[...]
+            fields[1] = ArraySlice(repeating: UInt8(ascii: "z"), count: fields[1].count)
             lines[1] = Array(fields.joined(separator: [9]))[...]
             let forged = CollectionPageRequest.Root(
                 root.contentType, Array(lines.joined(separator: [10])))

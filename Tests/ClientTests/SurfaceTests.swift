@@ -40,10 +40,10 @@ struct SurfaceTests {
         let sources = ["CZlib", "COpenSSL", "CMsgpackLibrary", "CCompression", "CVectors"].map {
             root.appendingPathComponent("Sources/\($0)")
         }
-        let built = ["CMsgpack", "CPOSIX", "CLinux", "CLua", "CTeddy"].map {
+        let built = ["CMsgpack", "CPOSIX", "CLinux", "CLua", "CTeddy", "CLines"].map {
             products.appendingPathComponent("\($0).build")
         }
-        let headers = ["CMsgpack", "CPOSIX", "CLinux", "CLua", "CTeddy"].flatMap {
+        let headers = ["CMsgpack", "CPOSIX", "CLinux", "CLua", "CTeddy", "CLines"].flatMap {
             ["-Xcc", "-I", "-Xcc", root.appendingPathComponent("Sources/\($0)/include").path]
         }
         return headers

@@ -28,7 +28,7 @@ struct AtomicCommandTests {
             let context = AtomicCommand.Context(now: Self.now, maxValueSize: 40)
             var replies: [CommandReply] = []
             for line in ["rpush c d", "lpush e f", "rpush \(String(repeating: "x", count: 40))"] {
-                if isParsed { value?.parse() }
+                if isParsed { value?.parse(context) }
                 let command = AtomicCommand(line.split(separator: " ").map { Array($0.utf8) })
                 replies.append(command.apply(to: &value, context))
             }

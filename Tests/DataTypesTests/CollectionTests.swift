@@ -169,7 +169,7 @@ struct CollectionTests {
                 }
                 #expect(cached == reencoded && cached?.bytes == reencoded?.bytes)
                 let size = cached?.bytes.count ?? 0
-                #expect(cached?.parsed.map { $0.maxEncodedSize >= size } ?? true)
+                #expect(cached?.sizeBound ?? 0 >= size)
                 #expect(
                     cached?.isLarger(than: size) != true
                         && cached?.isLarger(than: size - 1) != false)

@@ -8,20 +8,24 @@ import Testing
 struct CollectionUploadTests {
     /// One key that is split into chunks after every command, as on a node.
     private struct Store {
-        static let context = AtomicCommand.Context(
-            now: WallTime(milliseconds: 1000), maxValueSize: 500)
+        static let context = {
+            var context = AtomicCommand.Context(
+                now: WallTime(milliseconds: 1000), maxValueSize: 500)
+            context.chunkSize = 128
+            return context
+        }()
 
         var value: StoredValue?
         var chunks: [[UInt8]: [UInt8]] = [:]
         private var writes: UInt64 = 0
 
         mutating func run(_ command: AtomicCommand) -> CommandReply {
-            value?.loadedChunks = chunks
-            let reply = command.apply(inBatchTo: &value, Self.context)
+            value?.chunks = ChunkCache(chunks)
+            let reply = command.apply(to: &value, Self.context)
             guard let changed = value else { return reply }
             writes += 1
             let version = Version(clock: HybridTimestamp(rawValue: writes), origin: 7)
-            let split = ChunkedList.splitIntoChunks(changed, of: "k", under: version, size: 128)
+            let split = ChunkedWrite(changed, of: "k", under: version, size: 128)
             for chunk in split?.chunks ?? [] {
                 chunks[InternalKey.parseChunk(chunk.key.bytes)?.name ?? []] = chunk.text
             }
@@ -32,8 +36,8 @@ struct CollectionUploadTests {
 
         var reassembled: StoredValue? {
             guard var root = value, root.contentType.isChunked else { return value }
-            root.loadedChunks = chunks
-            return root.reassembled()
+            root.chunks = ChunkCache(chunks)
+            return try? root.reassembled(Self.context)
         }
 
         /// Sends the first `count` parts and returns the last checkpoint.

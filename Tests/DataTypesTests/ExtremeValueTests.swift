@@ -35,16 +35,19 @@ struct ExtremeValueTests {
 
     @Test("a member that a large sorted set lists twice can be removed")
     func repeatedMember() {
-        let table = ChunkedTable(.sortedSet, Array("m\t1\nm\t2\nn\t3\n".utf8))
-        var value: StoredValue? = StoredValue(.table(table), .chunkedSortedSet, expiry: nil)
-        let reply = AtomicCommand("zremrangebyrank", "0", "1").apply(to: &value, Self.context)
+        var value: StoredValue? = StoredValue(Array("m\t1\nm\t2\nn\t3\n".utf8), .sortedSet)
+        var context = Self.context
+        context.chunkSize = 2
+        _ = AtomicCommand("zadd", "4", "o").apply(to: &value, context)
+        #expect(value?.contentType == .chunkedSortedSet)
+        let reply = AtomicCommand("zremrangebyrank", "0", "1").apply(to: &value, context)
         #expect(reply == .integer(2))
     }
 
     @Test("a long element that begins with a tab is not taken for the name of a chunk")
     func longName() {
         let root = "\t1\n\tc.0\t1\t2\n\t\(String(repeating: "x", count: 70_000))\n"
-        let names = ChunkedList.names(in: Array(root.utf8))
+        let names = RootRecord.chunkNames(in: Array(root.utf8))
         #expect(names == [Array("c.0".utf8)])
     }
 

@@ -12,13 +12,7 @@ struct GeoHyperLogLogLCSTests {
         var reply = CommandReply.null
         for command in commands.split(separator: ";") {
             let arguments = command.split(separator: " ").map { Array($0.utf8) }
-            reply = transaction.perform(arguments)
-            while case .keys(let keys)? = transaction.missingInput {
-                transaction = TransactionContext(
-                    transaction.values.merging(keys.map { ($0, nil) }) { first, _ in first },
-                    transaction.context)
-                reply = transaction.perform(arguments)
-            }
+            reply = transaction.reading({ _ in .some(nil) }, during: { $0.perform(arguments) })
         }
         return reply.text()
     }
@@ -40,8 +34,9 @@ struct GeoHyperLogLogLCSTests {
             ("georadius s 15 37 100 km withhash", "[[Catania 3479447370796909]]"),
             ("georadiusbymember s Palermo 9 mi store t;zscore t Palermo", "3479099956230698"),
             ("geosearchstore t s fromlonlat 15 37 byradius 200 km storedist;zcard t", "2"),
-            ("zadd s inf m;georadiusbymember s m 1 km withhash", "[[m -9223372036854775808]]"),
-            ("zadd s -1e19 m;georadiusbymember s m 1 m withhash", "[[m -9223372036854775808]]"),
+            ("zadd s inf m;georadiusbymember s m 1 km withhash", "[]"),
+            ("zadd s -1e19 m;georadiusbymember s m 1 m withhash", "[]"),
+            ("zadd s 10138940401276180 east;geopos s east", "[[180 9.99999"),
             ("geoadd s 181 0 x", "ERR invalid longitude,latitude pair 181,0"),
             (
                 "geosearch s byradius 1 m asc withdist",

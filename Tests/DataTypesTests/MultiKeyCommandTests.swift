@@ -19,7 +19,7 @@ struct MultiKeyCommandTests {
                 values, AtomicCommand.Context(now: time, maxValueSize: 10_000))
             let reply = transaction.perform(command.split(separator: " ").map { Array($0.utf8) })
             #expect(transaction.missingInput == nil)
-            values = transaction.values
+            values = transaction.values(after: values)
             time = time + .seconds(1)
             return reply.text()
         }
@@ -50,8 +50,8 @@ struct MultiKeyCommandTests {
         arguments: ["", "a", "a\tb\\"], [0, 7, -7, 0.5, 1e15, Double.infinity])
     func memberLine(_ name: String, _ score: Double) {
         let member = ScoredMember(member: Array(name.utf8), score: score)
-        let text = CollectionTextCodec.encode(members: [member])
-        #expect(text == CollectionTextCodec.encode([member.element]))
+        let text = CollectionTextCodec.line(member.element)
+        #expect(member.element.value == Array(score.shortestText.utf8))
         #expect(ScoredMember(line: text.indices, in: text) == member)
         #expect(NameHashSortKey(line: text.indices, in: text) == NameHashSortKey(member.member))
     }
@@ -81,7 +81,7 @@ struct MultiKeyCommandTests {
             var transaction = TransactionContext(
                 values, AtomicCommand.Context(now: Self.now, maxValueSize: limit))
             let reply = transaction.perform(command.split(separator: " ").map { Array($0.utf8) })
-            values = transaction.values
+            values = transaction.values(after: values)
             return reply.text()
         }
         let long = String(repeating: "x", count: 50)

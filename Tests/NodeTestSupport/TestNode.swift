@@ -69,6 +69,12 @@ final class TestNode {
         }
     }
 
+    /// Runs the transactions that the node has handed to its worker. Returns false for none.
+    func runTransactions() -> Bool {
+        let index = effects.firstIndex { if case .execute = $0 { true } else { false } }
+        return index.map { search(node.effects.remove(at: $0)) } ?? false
+    }
+
     private static func isCompression(_ effect: NodeEffect) -> Bool {
         if case .compress = effect { true } else { false }
     }
@@ -97,6 +103,10 @@ final class TestNode {
         case .credentials(let task): node.handle(.credentials(task.run()), at: now)
         case .decode(let task, let id): node.context.effects.append(.reply(task(), id))
         case .compress(let job): node.handle(.compressed(job.run()), at: now)
+        case .execute(let task):
+            let execution = task.perform(clock: nil) { node.localValue(of: $0) }
+            node.handle(.executed(execution, task.id), at: now)
+        case .cancelExecution, .discard: break
         case .match(let command): matcher.submit(command)
         case .searchNext(let id, let allowance): searches.requestBatch(id, allowance: allowance)
         case .searchCancel(let id):

@@ -14,6 +14,8 @@ final class ThreeNodeCluster {
     var isolated: Set<Int> = []
     /// A link whose frames are held in the sender's outbox.
     var delayed: (from: Int, to: Int)?
+    /// Whether `exchange()` also does the work of the threads that run long transactions.
+    var runsTransactions = true
     /// The size of all frames that have been delivered.
     private(set) var bytesDelivered = 0
 
@@ -65,6 +67,7 @@ final class ThreeNodeCluster {
         while hasMoved {
             hasMoved = false
             for (index, test) in nodes.enumerated() {
+                if runsTransactions, test.runTransactions() { hasMoved = true }
                 for peer in test.node.peers.all where !peer.outbox.isEmpty {
                     let target = Int(peer.id.high) - 1
                     if let delayed, delayed == (index, target) { continue }

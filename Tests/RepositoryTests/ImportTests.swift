@@ -17,7 +17,7 @@ enum ImportGraph {
 
     static let allowed: [String: Set<String>] = [
         "DistCore": [],
-        "DataTypes": json.union(["GrepvineDocuments"]),
+        "DataTypes": json.union(["GrepvineDocuments", "CLines"]),
         "Gossip": core,
         "JSON": core,
         "Documents": json.union(["CMsgpack", "CVectors"]),

@@ -16,10 +16,10 @@ private final class CountingEngine: ScriptEngine {
 
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
-        in transaction: inout TransactionContext, assuming assume: ScriptAssumption
+        in transaction: inout TransactionContext
     ) -> CommandReply {
         runs += 1
-        return lua.run(script, keys: keys, arguments: arguments, in: &transaction, assuming: assume)
+        return lua.run(script, keys: keys, arguments: arguments, in: &transaction)
     }
 
     func compileError(in script: [UInt8]) -> String? { lua.compileError(in: script) }
@@ -60,6 +60,24 @@ struct ScriptReuseTests {
         #expect(cluster.call([["HLEN", "large"]]).reply == ":\(length)\r\n")
     }
 
+    @Test("a script runs again only if it has used an old local copy", arguments: [true, false])
+    func undeclaredKey(isCurrent: Bool) throws {
+        let cluster = ThreeNodeCluster(Self.configure)
+        _ = cluster.call([["SET", "n", "1"]])
+        if !isCurrent { cluster.isolated = [0] }
+        _ = TestRedisClient(cluster.nodes[1]).call("SET", "n", "5")
+        _ = cluster.exchange()
+        cluster.isolated = []
+        var reply = cluster.call([["EVAL", "return redis.call('incr', 'n')", "0"]]).reply
+        for _ in 0..<100 where reply.isEmpty {
+            cluster.advance(.milliseconds(1))
+            reply = cluster.call([]).reply
+        }
+        #expect(reply == ":6\r\n")
+        let runs = try Self.engine(of: cluster.nodes[0]).runs
+        #expect((runs == 1) == isCurrent)
+    }
+
     @Test(
         "the interpreter is replaced only after a change to shared state or a limit",
         arguments: [
@@ -95,8 +113,7 @@ struct ScriptReuseTests {
                     [:], AtomicCommand.Context(now: admin.test.now.wall, maxValueSize: 1024))
                 context.permissions = TransactionPermissions(user: "u\(user)", rights: .none)
                 let reply = try Self.engine(of: admin.test).run(
-                    Array("return 1".utf8), keys: [], arguments: [], in: &context
-                ) { _ in nil }
+                    Array("return 1".utf8), keys: [], arguments: [], in: &context)
                 #expect(reply == .integer(1))
             }
             return try Self.engine(of: admin.test).lua.interpreterCount

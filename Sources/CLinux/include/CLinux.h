@@ -81,6 +81,9 @@ void grepvine_trim_heap(void);
 /// Makes `free` return blocks of at least this size to the operating system at once. By default
 /// glibc retains blocks of up to 32 MiB for each thread.
 void grepvine_limit_heap_blocks(int size);
+/// Makes glibc merge small blocks when they are freed, and not before each large allocation, when
+/// they have left the cache. That saves a tenth of the CPU time of pipelined atomic commands.
+void grepvine_disable_fast_bins(void);
 
 /// Prefaults the page at `address`, as a write would. Does nothing if the address is not mapped
 /// writable, or before Linux 5.14.

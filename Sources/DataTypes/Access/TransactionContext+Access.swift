@@ -41,7 +41,7 @@ extension TransactionContext {
             listing = VisibleKeys(visible, updateCount: toggledKeys.count)
         }
         for key in toggledKeys[listing.updateCount...] where scope?.contains(key.bytes) != false {
-            listing.update(key, exists: id.selection.includes(key, values[key] ?? nil))
+            listing.update(key, exists: id.selection.includes(key, currentValue(of: key)))
         }
         listing.updateCount = toggledKeys.count
         defer { visibleListings[id] = listing }

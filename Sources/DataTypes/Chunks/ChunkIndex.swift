@@ -1,232 +1,370 @@
 import GrepvineDistCore
 
-/// The ordered list of a collection's chunks, as stored in its root record. Each chunk holds the
-/// elements from its lower bound up to that of the next chunk. The first chunk also holds any
-/// elements below its lower bound.
+/// The lines of a collection as an ordered list of chunks. Each chunk holds the elements from its
+/// lower bound up to that of the next one. The first chunk also holds any elements below its bound.
 ///
-/// A collection can have hundreds of chunks while most commands access one or two, so a chunk's
-/// name and lower bound are parsed on demand.
+/// A chunk is either *stored*, and known only by its line in the root record, or *unstored*, with
+/// its text in memory. A change makes a chunk unstored, and edits its text in place. A collection
+/// that is not chunked is a single unstored chunk, so the same code serves every size.
 struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
+    /// A chunk has no references, so that thousands of them are quick to parse and to copy.
     struct Chunk: Hashable, Sendable {
-        let elements: Int
-        let bytes: Int
-        fileprivate var contents: Contents
-
-        fileprivate var new: UnstoredChunk? {
-            if case .unstored(let chunk) = contents { chunk } else { nil }
-        }
-
-        fileprivate var isNew: Bool { if case .unstored = contents { true } else { false } }
+        fileprivate(set) var elements: Int
+        fileprivate(set) var bytes: Int
+        /// The byte range of a stored chunk's line in the root record. The line has the name,
+        /// element count, size and any lower bound, each preceded by a tab.
+        fileprivate var line = 0..<0
+        fileprivate var boundStart = 0
+        /// The chunk's position in `unstored`, or -1.
+        fileprivate var slot = -1
     }
 
-    fileprivate enum Contents: Hashable, Sendable {
-        /// The byte range of the chunk's line in the root record, and the offset of its last field.
-        /// The line has the name, element count, size and lower bound, each preceded by a tab.
-        case stored(line: Range<Int>, lowerBound: Int)
-        indirect case unstored(UnstoredChunk)
-    }
-
-    /// The contents of a chunk that is not stored yet.
-    fileprivate struct UnstoredChunk: Hashable, Sendable {
-        let first: Position
-        let text: [UInt8]
+    private struct UnstoredChunk: Hashable, Sendable {
+        var text: [UInt8]
+        var bound: [UInt8]
         /// The name of the stored chunk that this one replaces, if any.
         var origin: [UInt8]?
         var name: [UInt8] = []
     }
 
-    private struct Replacement: Hashable, Sendable {
-        let index: Int
-        let text: [UInt8]
-    }
+    private typealias Codec = CollectionTextCodec
 
     private(set) var chunks: [Chunk] = []
-    /// The text of the root record: the record under the collection's own key, which lists its
-    /// chunks.
+    private(set) var elements = 0
+    private(set) var bytes = 0
+    /// The text of the root record.
     private var record: [UInt8] = []
-    /// The replacements that `commit` will make, in order.
-    private var staged: [Replacement] = []
+    private var unstored: [UnstoredChunk] = []
 
     init() {}
 
-    /// Creates an index with all of `text` in one chunk, which is not stored yet.
-    init(_ text: [UInt8]) {
-        guard !text.isEmpty else { return }
-        let line = text[..<CollectionTextCodec.end(ofFirst: 1, in: text)]
-        chunks = [Self.chunk(text, from: Position(CollectionTextCodec.element(line)))]
-    }
+    /// Creates an index with all of `text` in one unstored chunk.
+    init(_ text: [UInt8]) { insertChunk(text, at: 0) }
 
-    private static func chunk(_ text: [UInt8], from first: Position, origin: [UInt8]? = nil)
-        -> Chunk
-    {
-        Chunk(
-            elements: CollectionTextCodec.count(text), bytes: text.count,
-            contents: .unstored(UnstoredChunk(first: first, text: text, origin: origin)))
-    }
+    func isNew(_ index: Int) -> Bool { chunks[index].slot >= 0 }
 
-    var elements: Int { chunks.reduce(0) { $0 + $1.elements } }
+    var hasNewChunks: Bool { !unstored.isEmpty && chunks.contains { $0.slot >= 0 } }
 
-    var bytes: Int { chunks.reduce(0) { $0 + $1.bytes } }
-
-    func isNew(_ index: Int) -> Bool { chunks[index].isNew }
-
-    var hasNewChunks: Bool { chunks.contains { $0.isNew } }
+    var hasStoredChunks: Bool { chunks.contains { $0.slot < 0 } }
 
     /// The names of the stored chunks; see `InternalKey.chunk`.
-    var names: [[UInt8]] { chunks.indices.compactMap(name) }
+    var names: [[UInt8]] { chunks.indices.filter { !isNew($0) }.map(name) }
 
-    private func name(_ index: Int) -> [UInt8]? {
-        guard case .stored(let line, _) = chunks[index].contents else { return nil }
-        return Array(record[(line.lowerBound + 1)...].prefix { $0 != Self.tab })
+    private func name(_ index: Int) -> [UInt8] {
+        Array(record[chunks[index].line.dropFirst()].prefix { $0 != Codec.tab })
     }
 
-    /// Returns the lowest position (the sort key of an element) that a chunk covers. Only the first
-    /// chunk can hold elements below its lower bound.
-    func lowerBound(_ index: Int) -> Position {
-        switch chunks[index].contents {
-        case .stored(let line, let start): Position(encoded: record[start..<line.upperBound - 1])
-        case .unstored(let new): new.first
-        }
+    /// Returns the encoded lower bound of a chunk.
+    func bound(_ index: Int) -> ArraySlice<UInt8> {
+        let chunk = chunks[index]
+        return chunk.slot < 0
+            ? record[chunk.boundStart..<chunk.line.upperBound - 1] : unstored[chunk.slot].bound[...]
     }
 
-    /// Returns the lines of a chunk, or no bytes if the chunk does not exist or is not loaded.
-    func text(_ index: Int, _ loadedChunks: inout LoadedChunks) -> [UInt8] {
-        guard index < chunks.count else { return [] }
-        if let new = chunks[index].new { return new.text }
-        return loadedChunks.text(of: name(index) ?? [])
-    }
+    // MARK: Finding elements
 
     /// Returns the index of the chunk whose range covers the position.
-    func index(of position: Position) -> Int {
-        var (low, high) = (0, chunks.count)
-        while low < high {
-            let middle = (low + high) / 2
-            let isBelow =
-                switch chunks[middle].contents {
-                case .stored(let line, let start):
-                    position.isBelow(encoded: record[start..<line.upperBound - 1])
-                case .unstored(let new): position < new.first
-                }
-            if isBelow { high = middle } else { low = middle + 1 }
-        }
-        return max(0, low - 1)
+    func index(of position: Position) -> Int { lastChunk { !position.isBelow(encoded: $0) } }
+
+    /// Returns the last chunk whose lower bound satisfies `isBefore`, or else the first chunk.
+    private func lastChunk(startingWith isBefore: (ArraySlice<UInt8>) -> Bool) -> Int {
+        chunks.count < 2 ? 0 : (1..<chunks.count).partitionPoint { isBefore(bound($0)) } - 1
     }
 
-    /// Replaces the lines of a chunk. An empty chunk is removed, and a neighbour takes over its
-    /// range.
+    /// Returns the number of leading elements whose lines satisfy `isBefore`. The lines must be
+    /// ordered, and have the encoding of the bounds.
+    func rank(
+        _ cache: ChunkCache?, after isBefore: (ArraySlice<UInt8>) -> Bool
+    ) throws(CommandFailure) -> Int {
+        let index = lastChunk(startingWith: isBefore)
+        let text = try text(index, cache)
+        let end = Codec.firstLine(in: text, skipping: isBefore)
+        return min(elements, start(of: index) + Codec.count(Codec.lineFeed, in: text, 0..<end))
+    }
+
+    /// Returns the number of elements before a chunk, counting from the nearer end.
+    private func start(of index: Int) -> Int {
+        index <= chunks.count / 2
+            ? chunks[..<index].reduce(0) { $0 + $1.elements }
+            : chunks[index...].reduce(elements) { $0 - $1.elements }
+    }
+
+    /// Returns the chunk that holds the element with a rank, and the element's rank in it.
+    private func locate(_ rank: Int) -> (index: Int, rank: Int) {
+        var (index, start) = rank <= elements / 2 ? (0, 0) : (chunks.count, elements)
+        while index == chunks.count || start > rank {
+            index -= 1
+            start -= chunks[index].elements
+        }
+        while start + chunks[index].elements <= rank {
+            start += chunks[index].elements
+            index += 1
+        }
+        return (index, rank - start)
+    }
+
+    /// Returns the chunks that overlap a range of ranks, each with the ranks within it.
+    private func parts(of ranks: Range<Int>) -> [(index: Int, ranks: Range<Int>)] {
+        guard !ranks.isEmpty else { return [] }
+        var (index, first) = locate(ranks.lowerBound)
+        var (parts, remaining) = ([(index: Int, ranks: Range<Int>)](), ranks.count)
+        while remaining > 0 {
+            let count = min(remaining, chunks[index].elements - first)
+            parts.append((index, first..<first + count))
+            (index, first, remaining) = (index + 1, 0, remaining - count)
+        }
+        return parts
+    }
+
+    /// Returns the byte range of the elements with the given ranks within a chunk.
+    private func lines(_ ranks: Range<Int>, of index: Int, _ text: [UInt8]) -> Range<Int> {
+        let following = chunks[index].elements - ranks.lowerBound
+        let start =
+            following <= 8 && ranks.lowerBound > 0
+            ? Codec.start(ofLast: following, in: text)
+            : Codec.end(ofFirst: ranks.lowerBound, in: text)
+        return start..<Codec.end(ofFirst: ranks.count, in: text, from: start)
+    }
+
+    // MARK: Reading
+
+    /// Returns the lines of a chunk, or no bytes if the chunk does not exist or is missing.
+    func text(_ index: Int, _ loaded: inout LoadedChunks) -> [UInt8] {
+        guard index < chunks.count else { return [] }
+        return isNew(index) ? unstored[chunks[index].slot].text : loaded.text(of: name(index))
+    }
+
+    func text(_ index: Int, _ cache: ChunkCache?) throws(CommandFailure) -> [UInt8] {
+        var loaded = LoadedChunks(cache)
+        let text = text(index, &loaded)
+        try loaded.requireLoaded()
+        return text
+    }
+
+    /// Returns the lines of the only chunk, unless there are more or it would have to be loaded.
+    func onlyText(_ cache: ChunkCache?) -> [UInt8]? {
+        guard chunks.count == 1 else { return chunks.isEmpty ? [] : nil }
+        return isNew(0) ? unstored[chunks[0].slot].text : cache?.text(of: name(0))
+    }
+
+    /// Throws unless all of the chunks are loaded, and requests the missing ones together.
+    func prepare(_ indexes: some Sequence<Int>, _ cache: ChunkCache?) throws(CommandFailure) {
+        var loaded = LoadedChunks(cache)
+        for index in indexes { _ = text(index, &loaded) }
+        try loaded.requireLoaded()
+    }
+
+    /// Calls `body` with the lines of the elements in a range of ranks, chunk by chunk.
+    ///
+    /// - Parameter maxLoadSize: The limit on the size of these chunks, apart from the last one.
+    func read(
+        _ ranks: Range<Int>, _ cache: ChunkCache?, maxLoadSize: Int,
+        _ body: (ArraySlice<UInt8>) -> Void
+    ) throws(CommandFailure) {
+        let parts = parts(of: ranks)
+        if parts.count > 1 {
+            let size = parts.dropLast().reduce(0) { $0 + chunks[$1.index].bytes }
+            guard size <= maxLoadSize else { throw .loadLimit(size, limit: maxLoadSize) }
+            try prepare(parts.map { $0.index }, cache)
+        }
+        for (index, ranks) in parts {
+            let text = try text(index, cache)
+            body(text[lines(ranks, of: index, text)])
+        }
+    }
+
+    func elements(
+        _ ranks: Range<Int>, _ cache: ChunkCache?, maxLoadSize: Int
+    ) throws(CommandFailure) -> [CollectionElement] {
+        var found: [CollectionElement] = []
+        try read(ranks, cache, maxLoadSize: maxLoadSize) { Codec.decode($0, into: &found) }
+        return found
+    }
+
+    /// Returns the elements with the given ranks, which may be repeated.
+    func elements(at ranks: [Int], _ cache: ChunkCache?) throws(CommandFailure)
+        -> [CollectionElement]
+    {
+        var (found, loaded) = ([Int: CollectionElement](), LoadedChunks(cache))
+        var (text, offset) = ([UInt8](), 0)
+        // The rank of the line at `offset`, and that of the first element after `text`.
+        var (next, end) = (0, 0)
+        for rank in Set(ranks).sorted() {
+            if rank >= end {
+                let (index, inner) = locate(rank)
+                (text, offset, next) = (self.text(index, &loaded), 0, rank - inner)
+                end = next + chunks[index].elements
+            }
+            (offset, next) = (Codec.end(ofFirst: rank - next, in: text, from: offset), rank)
+            found[rank] = Codec.element(text[Codec.line(at: offset, in: text)])
+        }
+        try loaded.requireLoaded()
+        return ranks.compactMap { found[$0] }
+    }
+
+    // MARK: Changing lines
+
+    /// Replaces a byte range of a chunk. A chunk that becomes empty is removed, and a neighbour
+    /// takes over its range. That neighbour may not be loaded, so a command that adds and removes
+    /// elements adds them first.
+    ///
+    /// The caller must not hold the chunk's text, which would then be copied.
+    mutating func replace(
+        _ range: Range<Int>, of index: Int, with lines: [UInt8], _ cache: ChunkCache?
+    ) throws(CommandFailure) {
+        guard index < chunks.count else { return insertChunk(lines, at: index) }
+        if !isNew(index) {
+            let text = try text(index, cache)
+            guard !text.isEmpty else { throw .corruptChunks }
+            set(index, to: text)
+        }
+        let slot = chunks[index].slot
+        let removed = Codec.count(Codec.lineFeed, in: unstored[slot].text, range)
+        let (added, growth) = (Codec.count(lines) - removed, lines.count - range.count)
+        unstored[slot].text.replaceSubrange(range, with: lines)
+        (chunks[index].elements, elements) = (chunks[index].elements + added, elements + added)
+        (chunks[index].bytes, bytes) = (chunks[index].bytes + growth, bytes + growth)
+        guard chunks[index].bytes > 0 else { return removeChunks(index..<index + 1) }
+        guard added < 0 else { return }
+        let text = unstored[slot].text
+        Position.adjust(&unstored[slot].bound, toChunk: text)
+    }
+
+    /// Requests the chunks that `remove` needs.
+    func prepareToRemove(_ ranks: Range<Int>, _ loaded: inout LoadedChunks) {
+        for (index, ranks) in parts(of: ranks) where ranks.count < chunks[index].elements {
+            _ = text(index, &loaded)
+        }
+    }
+
+    /// Removes the elements in a range of ranks. Only the chunks at its ends are read.
+    mutating func remove(_ ranks: Range<Int>, _ cache: ChunkCache?) throws(CommandFailure) {
+        var loaded = LoadedChunks(cache)
+        prepareToRemove(ranks, &loaded)
+        try loaded.requireLoaded()
+        for (index, ranks) in parts(of: ranks).reversed() {
+            guard ranks.count < chunks[index].elements else {
+                removeChunks(index..<index + 1)
+                continue
+            }
+            let range = lines(ranks, of: index, try text(index, cache))
+            try replace(range, of: index, with: [], cache)
+        }
+    }
+
+    /// Returns the chunk and the byte range of the element with a rank.
+    func line(at rank: Int, _ cache: ChunkCache?) throws(CommandFailure)
+        -> (index: Int, line: Range<Int>)
+    {
+        let (index, rank) = locate(rank)
+        return (index, lines(rank..<rank + 1, of: index, try text(index, cache)))
+    }
+
+    // MARK: Changing chunks
+
+    /// Replaces the lines of a chunk, or appends a chunk if there is none at `index`.
     mutating func set(_ index: Int, to text: [UInt8]) {
-        // The index is empty if the same command has already removed its last chunk.
-        guard index < chunks.count else {
-            if !text.isEmpty { self = Self(text) }
-            return
-        }
-        guard !text.isEmpty else {
-            chunks.remove(at: index)
-            return
-        }
-        let origin = chunks[index].new?.origin ?? name(index)
-        let bound = lowerBound(index).adjusted(toChunk: text)
-        chunks[index] = Self.chunk(text, from: bound, origin: origin)
+        guard index < chunks.count else { return insertChunk(text, at: chunks.count) }
+        let origin = isNew(index) ? unstored[chunks[index].slot].origin : name(index)
+        let new = UnstoredChunk(text: text, bound: Array(bound(index)), origin: origin)
+        replaceChunk(index, with: text.isEmpty ? [] : [new])
     }
 
-    /// Records a call of `set` for `commit` to make. A command can therefore be abandoned when it
-    /// finds a chunk missing, without having copied the index.
-    mutating func stage(_ index: Int, to text: [UInt8]) {
-        staged.append(Replacement(index: index, text: text))
+    /// Adds an unstored chunk, unless `text` is empty.
+    mutating func insertChunk(_ text: [UInt8], at index: Int) {
+        guard !text.isEmpty else { return }
+        let bound =
+            index == 0
+            ? Position.lowestBound : Position(line: Codec.line(at: 0, in: text), in: text).encoded
+        chunks.insert(add(UnstoredChunk(text: text, bound: bound)), at: index)
     }
 
-    var hasStagedChunks: Bool { !staged.isEmpty }
-
-    /// The number of chunks after `commit`. It uses no key path, which would be built at run time.
-    var stagedCount: Int { chunks.count - staged.count { $0.text.isEmpty } }
-
-    /// The size in bytes of the largest chunk that `commit` will set.
-    var maxStagedSize: Int { staged.reduce(0) { max($0, $1.text.count) } }
-
-    mutating func commit() {
-        let replacements = staged
-        staged = []
-        for replacement in replacements { set(replacement.index, to: replacement.text) }
+    mutating func removeChunks(_ indexes: Range<Int>) {
+        for index in indexes { subtract(chunks[index]) }
+        chunks.removeSubrange(indexes)
     }
 
-    /// Groups lines by the index of the chunk whose range covers them.
-    func linesByChunk(_ text: [UInt8]) -> [Int: [UInt8]] {
-        var lines: [Int: [UInt8]] = [:]
-        for line in CollectionTextCodec.lineRanges(in: text) {
-            let position = Position(line: line, in: text)
-            lines[index(of: position), default: []] += text[line]
-        }
-        return lines
+    private mutating func replaceChunk(_ index: Int, with new: [UnstoredChunk]) {
+        let old = chunks[index]
+        subtract(old)
+        let added = new.indices.map { add(new[$0], in: $0 == 0 ? old.slot : -1) }
+        chunks.replaceSubrange(index...index, with: added)
     }
 
-    /// Appends a chunk after all others.
-    mutating func append(_ text: [UInt8]) { chunks += Self(text).chunks }
+    /// Counts a new chunk, and keeps its contents in the given slot or a new one.
+    private mutating func add(_ new: UnstoredChunk, in slot: Int = -1) -> Chunk {
+        let chunk = Chunk(
+            elements: Codec.count(new.text), bytes: new.text.count,
+            slot: slot < 0 ? unstored.count : slot)
+        if slot < 0 { unstored.append(new) } else { unstored[slot] = new }
+        (elements, bytes) = (elements + chunk.elements, bytes + chunk.bytes)
+        return chunk
+    }
 
-    mutating func removeFirst(_ count: Int) { chunks.removeFirst(count) }
+    private mutating func subtract(_ chunk: Chunk) {
+        (elements, bytes) = (elements - chunk.elements, bytes - chunk.bytes)
+        if chunk.slot >= 0 { unstored[chunk.slot].text = [] }
+    }
 
     /// Splits the unstored chunks that are larger than twice `size`.
     mutating func split(to size: Int) {
-        let isOversized = { (chunk: Chunk) in chunk.isNew && chunk.bytes > 2 * size }
-        guard chunks.contains(where: isOversized) else { return }
-        chunks = chunks.flatMap { chunk in
-            guard isOversized(chunk), let new = chunk.new else { return [chunk] }
-            return Position.hasOrderedLines ? Self.cut(new, to: size) : Self.split(new, to: size)
-        }
+        guard !unstored.isEmpty else { return }
+        for index in chunks.indices.reversed() { split(index, to: size) }
     }
 
-    /// Splits ordered lines, decoding only the first line of each new chunk.
-    private static func cut(_ new: UnstoredChunk, to size: Int) -> [Chunk] {
-        var (chunks, start) = ([Chunk](), 0)
-        while start < new.text.count {
-            let last = min(start + max(1, size), new.text.count) - 1
-            let end = CollectionTextCodec.end(ofFirst: 1, in: new.text, from: last)
-            let text = Array(new.text[start..<end])
-            let line = text[..<CollectionTextCodec.end(ofFirst: 1, in: text)]
-            let first = Position(CollectionTextCodec.element(line))
-            let bound = start == 0 ? min(new.first, first) : first
-            chunks.append(chunk(text, from: bound, origin: new.origin))
-            start = end
+    /// Splits a chunk if it is unstored and larger than twice `size`. Each part has at most `size`
+    /// bytes, or a single element.
+    mutating func split(_ index: Int, to size: Int) {
+        guard chunks[index].bytes > 2 * size, chunks[index].elements > 1, isNew(index) else {
+            return
         }
-        return chunks
-    }
-
-    private static func split(_ new: UnstoredChunk, to size: Int) -> [Chunk] {
-        let lineFeed = CollectionTextCodec.lineFeed
-        let lines: [UInt8] = new.text.last == lineFeed ? new.text : new.text + [lineFeed]
-        var elements: [(position: Position, line: Range<Int>)] =
-            CollectionTextCodec.lineRanges(in: lines).map { (Position(line: $0, in: lines), $0) }
-        elements.sort { $0.position < $1.position }
-        var chunks: [Chunk] = []
-        var text: [UInt8] = []
-        // The first chunk of an index can hold elements below its lower bound.
-        var first = min(new.first, elements.first?.position ?? new.first)
-        var last: Position?
-        for (position, line) in elements {
-            // Elements with the same position (sort key) must stay in the same chunk.
-            if text.count >= size, let last, position != last {
-                chunks.append(Self.chunk(text, from: first))
-                (text, first) = ([], position.shortened(above: last))
+        let old = unstored[chunks[index].slot]
+        let text = Position.hasOrderedLines ? old.text : Self.sorted(old.text)
+        var (parts, start, bound) = ([UnstoredChunk](), 0, old.bound)
+        while start < text.count {
+            let limit =
+                start + size < text.count ? Codec.start(ofLineAt: start + size, in: text) : nil
+            var end = max(limit ?? text.count, Codec.line(at: start, in: text).upperBound)
+            var next: [UInt8] = []
+            while end < text.count {
+                let previous = Codec.start(ofLineAt: end - 1, in: text)..<end
+                let line = Codec.line(at: end, in: text)
+                let (last, first) = (
+                    Position(line: previous, in: text), Position(line: line, in: text)
+                )
+                next = first.shortened(above: last).encoded
+                // Elements whose names have the same hash must stay in the same chunk.
+                guard !Position.hasOrderedLines, first == last else { break }
+                end = line.upperBound
             }
-            text += lines[line]
-            last = position
+            let origin = Position.hasOrderedLines ? old.origin : nil
+            parts.append(
+                UnstoredChunk(text: Array(text[start..<end]), bound: bound, origin: origin))
+            (start, bound) = (end, next)
         }
-        return chunks + [Self.chunk(text, from: first)]
+        replaceChunk(index, with: parts)
     }
 
-    /// Assigns a name to each chunk that is not stored yet.
-    mutating func name(_ name: (_ text: [UInt8], _ origin: [UInt8]?) -> [UInt8]?) {
-        for index in chunks.indices {
-            guard var new = chunks[index].new, let name = name(new.text, new.origin) else {
-                continue
-            }
-            new.name = name
-            chunks[index].contents = .unstored(new)
+    /// Returns the lines in the order of their positions.
+    static func sorted(_ text: [UInt8]) -> [UInt8] {
+        let text = Codec.terminated(text)
+        let lines = Codec.lineRanges(in: text).map { (Position(line: $0, in: text), $0) }
+        var sorted: [UInt8] = []
+        sorted.reserveCapacity(text.count)
+        for (_, line) in lines.sorted(by: { $0.0 < $1.0 }) { sorted += text[line] }
+        return sorted
+    }
+
+    /// Assigns a name to each unstored chunk.
+    mutating func name(_ name: (_ text: [UInt8], _ origin: [UInt8]?) -> [UInt8]) {
+        guard !unstored.isEmpty else { return }
+        for chunk in chunks where chunk.slot >= 0 {
+            unstored[chunk.slot].name = name(unstored[chunk.slot].text, unstored[chunk.slot].origin)
         }
     }
 
     // MARK: Encoding
 
-    private static var tab: UInt8 { CollectionTextCodec.tab }
     /// Exclusive upper bound on a chunk's element count and size in bytes. A stored chunk index
     /// with a number that large is corrupt.
     private static var maxChunkSize: Int { 1 << 40 }
@@ -236,61 +374,64 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
         // Consecutive lines of the stored index are copied together.
         var unchanged = 0..<0
         for chunk in chunks {
-            switch chunk.contents {
-            case .stored(let line, _) where line.lowerBound == unchanged.upperBound:
-                unchanged = unchanged.lowerBound..<line.upperBound
-            case .stored(let line, _):
-                text += record[unchanged]
-                unchanged = line
-            case .unstored(let new):
-                text += record[unchanged]
-                unchanged = 0..<0
-                text.append(Self.tab)
-                text += new.name
-                CollectionTextCodec.appendColumn(chunk.elements, to: &text)
-                CollectionTextCodec.appendColumn(chunk.bytes, to: &text)
-                text.append(Self.tab)
-                text += new.first.encoded
-                text.append(CollectionTextCodec.lineFeed)
+            if chunk.slot < 0, chunk.line.lowerBound == unchanged.upperBound {
+                unchanged = unchanged.lowerBound..<chunk.line.upperBound
+                continue
             }
+            text += record[unchanged]
+            unchanged = chunk.line
+            guard chunk.slot >= 0 else { continue }
+            text.append(Codec.tab)
+            text += unstored[chunk.slot].name
+            Codec.appendColumn(chunk.elements, to: &text)
+            Codec.appendColumn(chunk.bytes, to: &text)
+            if !unstored[chunk.slot].bound.isEmpty { text.append(Codec.tab) }
+            text += unstored[chunk.slot].bound
+            text.append(Codec.lineFeed)
         }
         text += record[unchanged]
     }
 
     /// Parses `count` lines of a stored chunk index, one per chunk, from offset `start` in
-    /// `record`. By default it parses all remaining lines.
+    /// `record`. By default it parses all lines up to `end`.
     ///
     /// - Returns: nil if a line is malformed or missing.
-    init?(_ record: [UInt8], from start: inout Int, count: Int = .max) {
+    init?(_ record: [UInt8], from start: inout Int, to end: Int = .max, count: Int = .max) {
         self.record = record
         let text = unsafe record.span.bytes
+        let limit = min(end, text.byteCount)
         var offset = start
-        while offset < text.byteCount, chunks.count < count {
+        if count < limit { chunks.reserveCapacity(count) }
+        while offset < limit, chunks.count < count {
             let (lineStart, end) = (offset, text.lineFeedOffset(from: offset))
-            guard end < text.byteCount, text[offset] == Self.tab else { return nil }
+            guard end < limit, text[offset] == Codec.tab else { return nil }
             offset += 1
-            while offset < end, text[offset] != Self.tab { offset += 1 }
+            while offset < end, text[offset] != Codec.tab { offset += 1 }
             guard let elements = Self.number(in: text, after: &offset, before: end),
                 let bytes = Self.number(in: text, after: &offset, before: end)
             else { return nil }
-            let contents = Contents.stored(line: lineStart..<end + 1, lowerBound: offset + 1)
-            chunks.append(Chunk(elements: elements, bytes: bytes, contents: contents))
+            chunks.append(
+                Chunk(
+                    elements: elements, bytes: bytes, line: lineStart..<end + 1,
+                    boundStart: min(offset + 1, end)))
+            (self.elements, self.bytes) = (self.elements + elements, self.bytes + bytes)
             offset = end + 1
         }
         guard count == .max || chunks.count == count else { return nil }
         start = offset
     }
 
-    /// Parses the number between the tab at `offset` and the next one, to which `offset` moves.
+    /// Parses the number after the tab at `offset`, which moves to the end of the number.
     private static func number(in text: RawSpan, after offset: inout Int, before end: Int) -> Int? {
+        guard offset < end else { return nil }
         var number = 0
         offset += 1
-        while offset < end, text[offset] != tab {
+        while offset < end, text[offset] != Codec.tab {
             let digit = Int(text[offset] &- 48)
             number = number &* 10 &+ digit
             guard digit <= 9, number < maxChunkSize else { return nil }
             offset += 1
         }
-        return offset < end ? number : nil
+        return number
     }
 }

@@ -2,34 +2,41 @@ import GrepvineDistCore
 
 /// The sort key that determines which chunk holds an element of a chunked collection.
 protocol ChunkSortKey: Comparable, Hashable, Sendable {
-    init(_ element: CollectionElement)
     /// Decodes only the position of the element on a line, whose range includes the line feed.
     init(line: Range<Int>, in text: [UInt8])
-    /// Decodes a position from its `encoded` form. Invalid input yields an arbitrary position.
-    init(encoded: ArraySlice<UInt8>)
-    /// The position as stored in the root record (the record under the collection's own key, which
-    /// lists its chunks). It contains no line feed.
+    /// The position as a chunk's lower bound in the root record. It contains no line feed.
     var encoded: [UInt8] { get }
+    /// The encoded lower bound of a collection's first chunk.
+    static var lowestBound: [UInt8] { get }
+    /// Returns whether this position is below an encoded one, which may be malformed.
+    func isBelow(encoded: ArraySlice<UInt8>) -> Bool
     /// Returns a position with a short encoding that is above `previous` and not above this one.
     func shortened(above previous: Self) -> Self
-    /// Returns the lower bound that replaces this one when its chunk gets the given lines.
-    func adjusted(toChunk text: [UInt8]) -> Self
-    /// Returns whether this position is below an encoded one.
-    func isBelow(encoded: ArraySlice<UInt8>) -> Bool
-    /// Whether the lines of a chunk always have distinct positions in ascending order.
+    /// Updates the encoded lower bound of a chunk from which elements were removed.
+    static func adjust(_ bound: inout [UInt8], toChunk text: [UInt8])
+    /// Whether the lines of a chunk are in the order of their positions.
     static var hasOrderedLines: Bool { get }
 }
 
 extension ChunkSortKey {
-    static var hasOrderedLines: Bool { false }
-
-    init(line: Range<Int>, in text: [UInt8]) { self.init(CollectionTextCodec.element(text[line])) }
+    static var hasOrderedLines: Bool { true }
 
     func shortened(above previous: Self) -> Self { self }
 
-    func adjusted(toChunk text: [UInt8]) -> Self { self }
+    static func adjust(_ bound: inout [UInt8], toChunk text: [UInt8]) {}
+}
 
-    func isBelow(encoded: ArraySlice<UInt8>) -> Bool { self < Self(encoded: encoded) }
+/// The sort key of a list, whose elements are found only by their indexes.
+struct NoSortKey: ChunkSortKey {
+    static var lowestBound: [UInt8] { [] }
+
+    init(line: Range<Int>, in text: [UInt8]) {}
+
+    var encoded: [UInt8] { [] }
+
+    func isBelow(encoded: ArraySlice<UInt8>) -> Bool { false }
+
+    static func < (left: Self, right: Self) -> Bool { false }
 }
 
 /// A position given by the hash of an element's name. It is below 2^48, so every client can
@@ -37,16 +44,19 @@ extension ChunkSortKey {
 struct NameHashSortKey: ChunkSortKey {
     let number: UInt64
 
-    init(_ name: [UInt8]) { number = unsafe FastHash.hash(name.span.bytes, seed: 0) >> 16 }
+    static let lowestBound = [UInt8(ascii: "0")]
+    static var hasOrderedLines: Bool { false }
 
-    init(_ element: CollectionElement) { self.init(element.name) }
+    init(number: UInt64) { self.number = number }
+
+    init(_ name: [UInt8]) { number = unsafe FastHash.hash(name.span.bytes, seed: 0) >> 16 }
 
     init(line: Range<Int>, in text: [UInt8]) {
         if let name = CollectionTextCodec.plainName(on: line, in: text) {
             let hash = unsafe FastHash.hash(text.span.bytes.extracting(name), seed: 0)
             number = hash >> 16
         } else {
-            number = NameHashSortKey(CollectionTextCodec.element(text[line])).number
+            number = NameHashSortKey(CollectionTextCodec.element(text[line]).name).number
         }
     }
 
@@ -63,10 +73,14 @@ struct NameHashSortKey: ChunkSortKey {
 
     var encoded: [UInt8] { Array(String(number).utf8) }
 
+    func isBelow(encoded: ArraySlice<UInt8>) -> Bool { self < Self(encoded: encoded) }
+
     static func < (left: Self, right: Self) -> Bool { left.number < right.number }
 }
 
 extension ScoredMember: ChunkSortKey {
+    static let lowestBound = ScoredMember(member: [], score: -.infinity).encoded
+
     init(line: Range<Int>, in text: [UInt8]) {
         let end = line.upperBound - 1
         if let name = CollectionTextCodec.plainName(on: line, in: text), name.upperBound < end,
@@ -82,7 +96,7 @@ extension ScoredMember: ChunkSortKey {
 
     init(encoded: ArraySlice<UInt8>) { self.init(CollectionTextCodec.element(encoded)) }
 
-    var encoded: [UInt8] { Array(CollectionTextCodec.encode([element]).dropLast()) }
+    var encoded: [UInt8] { Array(CollectionTextCodec.line(element).dropLast()) }
 
     func isBelow(encoded: ArraySlice<UInt8>) -> Bool {
         let other = Self.score(ofLine: encoded)
@@ -91,12 +105,15 @@ extension ScoredMember: ChunkSortKey {
 
     /// Keeps the bound a prefix of the chunk's first member, so that the root record retains
     /// nothing of a removed one.
-    func adjusted(toChunk text: [UInt8]) -> ScoredMember {
-        guard !member.isEmpty else { return self }
-        let first = ScoredMember(line: 0..<CollectionTextCodec.end(ofFirst: 1, in: text), in: text)
-        if first.member.starts(with: member) { return self }
-        return self < first
-            ? first.shortened(above: self) : ScoredMember(member: [], score: first.score)
+    static func adjust(_ encoded: inout [UInt8], toChunk text: [UInt8]) {
+        guard encoded.first != CollectionTextCodec.tab else { return }
+        let bound = ScoredMember(encoded: encoded[...])
+        let first = ScoredMember(line: CollectionTextCodec.line(at: 0, in: text), in: text)
+        guard !first.member.starts(with: bound.member) else { return }
+        let new =
+            bound < first
+            ? first.shortened(above: bound) : ScoredMember(member: [], score: first.score)
+        encoded = new.encoded
     }
 
     /// Keeps only as much of the member as tells it from `previous`, so that large members do not

@@ -27,17 +27,16 @@ package struct CollectionTextLayout {
     /// if that record is invalid.
     package init?(_ root: CollectionPageRequest.Root) {
         let value = StoredValue(root.bytes, root.contentType)
-        if let list = ChunkedList(of: value) {
-            let chunks = list.chunks.map {
-                Part.chunk(name: $0.name, size: $0.bytes, lines: $0.elements, droppedLines: 0)
-            }
-            parts = [.inline(list.head)] + chunks + [.inline(list.tail)]
-        } else if let table = ChunkedTable(of: value) {
-            parts = table.type == .sortedSet ? Self.parts(table.byScore) : Self.parts(table.byName)
-        } else if root.contentType == .chunkedStream, let stream = try? StreamValue(value) {
-            parts = Self.parts(stream)
-        } else {
+        guard root.contentType.isChunked, let form = value.parsedForm(.inspection) else {
             return nil
+        }
+        switch form {
+        case .list(let list):
+            let root = ListValue.Root(list.index)
+            parts = [.inline(root.head)] + Self.parts(root.middle) + [.inline(root.tail)]
+        case .table(let table):
+            parts = table.type == .sortedSet ? Self.parts(table.byScore) : Self.parts(table.byName)
+        case .stream(let stream): parts = Self.parts(stream)
         }
     }
 

@@ -40,7 +40,7 @@ package struct CollectionUpload: Sendable {
             return
         }
         parts += slices.dropFirst().map { (.appendByScore, $0) }
-        let byName = Self.sortedByName(Array(text[slices[0].endIndex...]))
+        let byName = ChunkIndex<NameHashSortKey>.sorted(Array(text[slices[0].endIndex...]))
         parts += Self.split(byName, to: partSize).map { (.appendByName, $0) }
     }
 
@@ -70,13 +70,6 @@ package struct CollectionUpload: Sendable {
         }
         return slices + [text[start...]]
     }
-
-    private static func sortedByName(_ text: [UInt8]) -> [UInt8] {
-        CollectionTextCodec.lineRanges(in: text)
-            .map { (position: NameHashSortKey(CollectionTextCodec.element(text[$0])), line: $0) }
-            .sorted { $0.position < $1.position }
-            .reduce(into: []) { $0 += text[$1.line] }
-    }
 }
 
 extension AtomicCommand {
@@ -100,7 +93,7 @@ extension AtomicCommand {
             guard let old = value, old.contentType.unchunked == type,
                 old.uploadCheckpoint == (try arguments.count(3))
             else { return CollectionUpload.collectionChanged }
-            value = try old.appending(text, action)
+            value = try old.appending(text, action, context)
         }
         switch try arguments.option(4) {
         case "": value?.expiry = nil
@@ -117,45 +110,35 @@ extension StoredValue {
     /// A number that every part of an upload increases, and that splitting the collection into
     /// chunks does not change. Nil if no part can be appended to the value.
     fileprivate var uploadCheckpoint: Int? {
-        switch contentType {
-        case .chunkedList: return ChunkedList(of: self)?.count
-        case .chunkedHash, .chunkedSet, .chunkedSortedSet:
-            return ChunkedTable(of: self).map { $0.byName.elements + $0.byScore.elements }
-        case .sortedSet: return 2 * CollectionTextCodec.count(bytes)
-        case .stream, .chunkedStream:
-            // A part is appended to the root record's text, which lacks the unstored chunks.
-            guard let stream = try? StreamValue(self),
-                !stream.chunkIndexes.contains(where: \.hasNewChunks)
-            else { return nil }
+        switch parsedForm(.inspection) {
+        case .list(let list): return list.count
+        case .table(let table):
+            let isInBoth = table.type == .sortedSet && !table.isChunked
+            return table.byName.elements + table.byScore.elements * (isInBoth ? 2 : 1)
+        // A part is appended to the root record's text, which lacks the unstored chunks.
+        case .stream(let stream) where !stream.chunkIndexes.contains(where: \.hasNewChunks):
             return stream.groups.reduce(stream.count) { $0 + 1 + $1.pending.count }
-        default: return CollectionTextCodec.count(bytes)
+        default: return nil
         }
     }
 
     fileprivate func appending(
-        _ text: [UInt8], _ action: CollectionUpload.Action
-    ) throws(CommandFailure) -> StoredValue {
+        _ text: [UInt8], _ action: CollectionUpload.Action, _ command: AtomicCommand.Context
+    ) throws(CommandFailure) -> StoredValue? {
         guard (action == .append) == (contentType.unchunked != .sortedSet) else { throw .syntax }
-        if var list = ChunkedList(of: self) {
-            list.tail += text
-            return StoredValue(list.text, contentType)
+        var (value, context): (StoredValue?, _) = (self, AtomicCommand.Context.inspection)
+        context.chunkSize = command.chunkSize
+        switch contentType.unchunked {
+        case .stream: return StoredValue(bytes + text, contentType)
+        case .list:
+            var list = try ListValue(self, context)
+            try list.push(lines: text, atHead: false)
+            list.store(in: &value)
+        default:
+            var table = try TableValue(self, contentType.unchunked, context)
+            try table.append(text, byScore: action == .appendByScore)
+            table.store(in: &value)
         }
-        guard contentType.isChunkedTable || contentType == .sortedSet else {
-            return StoredValue(bytes + text, contentType)
-        }
-        var table = ChunkedTable(of: self) ?? ChunkedTable(contentType, bytes)
-        var loaded = LoadedChunks(availableChunks)
-        if action == .appendByScore {
-            let members = CollectionTextCodec.decode(text).map { ScoredMember($0) }
-            table.updateByScore(removing: [], adding: members, &loaded)
-            table.byScore.commit()
-        } else {
-            for (index, lines) in table.byName.linesByChunk(text).sorted(by: { $0.key < $1.key }) {
-                let old = table.byName.text(index, &loaded)
-                table.byName.set(index, to: old + lines)
-            }
-        }
-        try loaded.requireLoaded()
-        return StoredValue(.table(table), table.type.chunked, expiry: nil)
+        return value
     }
 }

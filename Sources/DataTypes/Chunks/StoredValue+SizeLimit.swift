@@ -87,14 +87,6 @@ extension StoredValue {
     }
 }
 
-extension CommandFailure {
-    fileprivate static func tooLarge(_ subject: String, _ size: Int, limit: Int) -> CommandFailure {
-        CommandFailure(
-            text: "ERR \(subject) would have \(size) bytes, the limit is \(limit)"
-                + " (max-value-size); nothing was written", .tooLarge)
-    }
-}
-
 extension AtomicCommand.Context {
     /// The maximum length of a key whose collection can be chunked. A chunk's key contains the
     /// collection's key and must itself be a valid key.

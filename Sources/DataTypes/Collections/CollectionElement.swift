@@ -18,114 +18,95 @@ struct CollectionElement: Hashable, Sendable {
 
 /// Encodes and decodes the line-based text format in which collections are stored.
 enum CollectionTextCodec {
-    static let tab = UInt8(ascii: "\t")
-    static let lineFeed = UInt8(ascii: "\n")
-    static let backslash = UInt8(ascii: "\\")
+    static var tab: UInt8 { UInt8(ascii: "\t") }
+    static var lineFeed: UInt8 { UInt8(ascii: "\n") }
+    static var backslash: UInt8 { UInt8(ascii: "\\") }
 
     static func encode(_ elements: [CollectionElement]) -> [UInt8] {
         var text: [UInt8] = []
         text.reserveCapacity(elements.reduce(0) { $0 + $1.name.count + ($1.value?.count ?? 0) + 2 })
-        for element in elements {
-            append(element.name, to: &text)
-            if element.value != nil || element.expiry != nil {
-                text.append(tab)
-                append(element.value ?? [], to: &text)
-            }
-            if let expiry = element.expiry {
-                text.append(tab)
-                text += String(expiry.milliseconds).utf8
-            }
-            text.append(lineFeed)
-        }
+        for element in elements { append(element, to: &text) }
         return text
     }
 
-    static func encode(members: [ScoredMember]) -> [UInt8] {
+    static func line(_ element: CollectionElement) -> [UInt8] {
         var text: [UInt8] = []
-        for member in members {
-            append(member.member, to: &text)
-            if member.score > 0, member.score < 1e15, let integer = Int(exactly: member.score) {
-                appendColumn(integer, to: &text)
-            } else {
-                text.append(tab)
-                text += member.score.shortestText.utf8
-            }
-            text.append(lineFeed)
-        }
+        text.reserveCapacity(element.name.count + (element.value?.count ?? 0) + 2)
+        append(element, to: &text)
         return text
     }
 
-    static func append(_ part: [UInt8], to text: inout [UInt8]) {
+    static func append(_ element: CollectionElement, to text: inout [UInt8]) {
+        text += escaped(element.name)
+        if element.value != nil || element.expiry != nil {
+            text.append(tab)
+            text += escaped(element.value ?? [])
+        }
+        if let expiry = element.expiry {
+            text.append(tab)
+            text += expiry.milliseconds.decimal
+        }
+        text.append(lineFeed)
+    }
+
+    static func escaped(_ part: [UInt8]) -> [UInt8] {
         guard part.contains(where: { $0 == tab || $0 == lineFeed || $0 == backslash }) else {
-            text += part
-            return
+            return part
         }
+        var text: [UInt8] = []
+        text.reserveCapacity(part.count + 16)
         for byte in part {
-            switch byte {
-            case tab: text += [backslash, UInt8(ascii: "t")]
-            case lineFeed: text += [backslash, UInt8(ascii: "n")]
-            case backslash: text += [backslash, backslash]
-            default: text.append(byte)
-            }
+            if byte == tab || byte == lineFeed || byte == backslash { text.append(backslash) }
+            text.append(
+                byte == tab ? UInt8(ascii: "t") : byte == lineFeed ? UInt8(ascii: "n") : byte)
         }
+        return text
     }
 
     /// Appends a tab and the decimal digits of a number that is not negative.
     static func appendColumn(_ number: Int, to text: inout [UInt8]) {
         text.append(tab)
-        let start = text.count
-        var rest = number
-        repeat {
-            text.append(UInt8(ascii: "0") + UInt8(rest % 10))
-            rest /= 10
-        } while rest > 0
-        var (low, high) = (start, text.count - 1)
-        while low < high {
-            text.swapAt(low, high)
-            (low, high) = (low + 1, high - 1)
-        }
+        text.append(decimal: UInt64(number))
     }
 
     /// Decodes the elements of a collection. Decoding never fails: a missing final line feed is
     /// tolerated and surplus columns are ignored.
     static func decode(_ text: [UInt8]) -> [CollectionElement] {
         var elements: [CollectionElement] = []
-        var element = CollectionElement([])
-        var parts = 0
-        var start = 0
-        var index = 0
-        var isEscaped = false
-        while index < text.count {
-            let byte = text[index]
-            if byte == backslash {
-                isEscaped = true
-                index += 2
-                continue
-            }
-            if byte == tab || byte == lineFeed {
-                set(&element, parts, part(text[start..<index], isEscaped))
-                (start, isEscaped) = (index + 1, false)
-                parts += 1
-                if byte == lineFeed {
-                    elements.append(element)
-                    (element, parts) = (CollectionElement([]), 0)
-                }
-            }
-            index += 1
-        }
-        if parts > 0 || start < text.count {
-            set(&element, parts, part(text[start...], isEscaped))
-            elements.append(element)
-        }
+        decode(text[...], into: &elements)
         return elements
     }
 
-    private static func set(_ element: inout CollectionElement, _ position: Int, _ part: [UInt8]) {
-        switch position {
-        case 0: element.name = part
-        case 1: element.value = part
-        case 2: element.expiry = Int64(decimal: part).map { WallTime(milliseconds: $0) }
-        default: break
+    static func decode(_ text: ArraySlice<UInt8>, into elements: inout [CollectionElement]) {
+        var index = text.startIndex
+        while index < text.endIndex { elements.append(element(in: text, at: &index)) }
+    }
+
+    static func element(_ line: ArraySlice<UInt8>) -> CollectionElement {
+        var index = line.startIndex
+        return element(in: line, at: &index)
+    }
+
+    /// Decodes the line at `index`, and advances `index` past it.
+    private static func element(in text: ArraySlice<UInt8>, at index: inout Int)
+        -> CollectionElement
+    {
+        var (element, column) = (CollectionElement([]), 0)
+        while true {
+            var (end, isEscaped) = (index, false)
+            while end < text.endIndex, text[end] != tab, text[end] != lineFeed {
+                if text[end] == backslash { isEscaped = true }
+                end += 1
+            }
+            let part = part(text[index..<end], isEscaped)
+            switch column {
+            case 0: element.name = part
+            case 1: element.value = part
+            case 2: element.expiry = Int64(decimal: part).map { WallTime(milliseconds: $0) }
+            default: break
+            }
+            (index, column) = (end + 1, column + 1)
+            if end == text.endIndex || text[end] == lineFeed { return element }
         }
     }
 
@@ -158,111 +139,68 @@ enum CollectionTextCodec {
     }
 }
 
-/// Finds the index of an element by name. It uses linear search for a few lookups and builds a
-/// dictionary for many.
-struct ElementNameIndex {
-    private var table: [[UInt8]: Int]?
-
-    init(_ elements: [CollectionElement], expectedLookups count: Int) {
-        guard count > 4 else { return }
-        table = Dictionary(
-            elements.enumerated().map { ($1.name, $0) }, uniquingKeysWith: { first, _ in first })
-    }
-
-    func position(of name: [UInt8], in elements: [CollectionElement]) -> Int? {
-        table.map { $0[name] } ?? elements.firstIndex { $0.name == name }
-    }
-
-    /// Records the index of an element that was appended.
-    mutating func insert(_ name: [UInt8], at position: Int) { table?[name] = position }
-}
-
 extension AtomicCommand {
-    /// Returns the elements of a collection, or none if the key does not exist. Throws WRONGTYPE
-    /// for a value of another type.
-    static func elements(
-        _ value: StoredValue?, _ type: ContentType
-    ) throws(CommandFailure) -> [CollectionElement] {
-        guard let value else { return [] }
-        guard value.contentType == type else { throw .wrongType }
-        return switch value.parsed {
-        case .elements(let elements)?: elements
-        case .members(let members)?: members.map(\.element)
-        case .edited(let lines)?: CollectionTextCodec.decode(lines.encoded)
-        case .stream(let stream)?: CollectionTextCodec.decode(stream.text)
-        case .table(let table)?: CollectionTextCodec.decode(table.text)
-        case .list?, nil: CollectionTextCodec.decode(value.bytes)
-        }
-    }
-
-    /// Stores the elements and keeps the key's expiry. An empty collection deletes the key.
-    static func store(
-        _ elements: [CollectionElement], _ type: ContentType, in value: inout StoredValue?
-    ) {
-        guard !elements.isEmpty else {
-            value = nil
-            return
-        }
-        value = StoredValue(.elements(elements), type, expiry: value?.expiry)
-    }
-
-    /// Implements HSCAN, SSCAN and ZSCAN for an unchunked collection: returns all matches in one
-    /// reply, with cursor 0.
-    static func scan(
-        _ elements: [CollectionElement], _ arguments: CommandArguments,
-        _ reply: (CollectionElement) -> [CommandReply]
-    ) throws(CommandFailure) -> CommandReply {
-        guard (try arguments.integer(1)) >= 0 else {
-            throw CommandFailure(text: "ERR invalid cursor")
-        }
-        var pattern: [UInt8]?
-        var index = 2
-        var hasValues = true
-        while index < arguments.count {
-            switch try arguments.option(index) {
-            case "MATCH": pattern = try arguments[index + 1]
-            case "COUNT": _ = try arguments.integer(index + 1)
-            case "NOVALUES", "NOSCORES":
-                hasValues = false
-                index -= 1
-            default: throw .syntax
+    /// Implements HSCAN, SSCAN and ZSCAN.
+    static func scan(_ type: ContentType) -> Handler {
+        { (value, arguments, context) throws(CommandFailure) in
+            let table = try TableValue(value, type, context)
+            guard let cursor = UInt64(exactly: try arguments.integer(1)) else {
+                throw CommandFailure(text: "ERR invalid cursor")
             }
-            index += 2
+            var (glob, count, hasValues): ([UInt8]?, Int, Bool) = (nil, 10, type != .set)
+            var index = 2
+            while index < arguments.count {
+                switch try arguments.option(index) {
+                case "MATCH": glob = RedisGlob.simplified(try arguments[index + 1])
+                case "COUNT": count = try arguments.count(index + 1)
+                case "NOVALUES", "NOSCORES":
+                    hasValues = false
+                    index -= 1
+                default: throw .syntax
+                }
+                index += 2
+            }
+            if let text = glob.flatMap(RedisGlob.lengthError) { throw CommandFailure(text: text) }
+            let page = try table.page(from: NameHashSortKey(number: cursor), count: count)
+            var found: [CommandReply] = []
+            for element in page.elements
+            where glob.map({ RedisGlob.matches($0[...], element.name[...]) }) ?? true {
+                found.append(.bytes(element.name))
+                if hasValues { found.append(.bytes(element.value ?? [])) }
+            }
+            return .array([.bytes(page.cursor.encoded), .array(found)])
         }
-        let glob = pattern.map(RedisGlob.simplified)
-        if let text = glob.flatMap(RedisGlob.lengthError) { throw CommandFailure(text: text) }
-        let found = elements.filter { element in
-            glob.map { RedisGlob.matches($0[...], element.name[...]) } ?? true
-        }
-        return .array([
-            .text("0"),
-            .array(found.flatMap { hasValues ? reply($0) : [.bytes($0.name)] }),
-        ])
     }
 
-    /// Implements HRANDFIELD and ZRANDMEMBER, which take `[COUNT [WITHVALUES | WITHSCORES]]`.
-    static func randomElements(
-        _ elements: [CollectionElement], _ arguments: CommandArguments, _ context: Context,
-        _ value: (CollectionElement) -> CommandReply
-    ) throws(CommandFailure) -> CommandReply {
-        guard arguments.count > 1 else {
-            let position = randomIndexes(1, of: elements.count, context).first
-            return position.map { .bytes(elements[$0].name) } ?? .null
+    /// Implements HRANDFIELD, SRANDMEMBER and ZRANDMEMBER, which take `[COUNT [WITHVALUES |
+    /// WITHSCORES]]`.
+    static func randomElements(_ type: ContentType) -> Handler {
+        { (value, arguments, context) throws(CommandFailure) in
+            let table = try TableValue(value, type, context)
+            let count = arguments.count > 1 ? try randomCount(arguments) : 1
+            let hasValues = arguments.count > 2
+            if hasValues {
+                guard type != .set, arguments.count == 3,
+                    ["WITHVALUES", "WITHSCORES"].contains(try arguments.option(2))
+                else { throw .syntax }
+            }
+            let picked = try table.elements(at: randomIndexes(count, of: table.count, context))
+            guard arguments.count > 1 else { return picked.first.map { .bytes($0.name) } ?? .null }
+            guard hasValues else { return .array(picked.map { .bytes($0.name) }) }
+            return .pairs(
+                picked.flatMap { element -> [CommandReply] in
+                    let value: CommandReply =
+                        type == .hash ? reply(element) : .double(ScoredMember(element).score)
+                    return [.bytes(element.name), value]
+                })
         }
-        let picked = randomIndexes(try randomCount(arguments), of: elements.count, context)
-        guard arguments.count > 2 else { return .array(picked.map { .bytes(elements[$0].name) }) }
-        guard arguments.count == 3, ["WITHVALUES", "WITHSCORES"].contains(try arguments.option(2))
-        else {
-            throw .syntax
-        }
-        return .pairs(picked.flatMap { [.bytes(elements[$0].name), value(elements[$0])] })
     }
 
     /// The maximum number of random elements that a command such as HRANDFIELD returns for a
     /// negative count, which allows repeats.
     private static let maxRandomCount = 1 << 20
 
-    static func randomCount(_ arguments: CommandArguments) throws(CommandFailure) -> Int {
+    private static func randomCount(_ arguments: CommandArguments) throws(CommandFailure) -> Int {
         let count = try arguments.count(1)
         guard count >= -maxRandomCount else {
             throw CommandFailure(

@@ -57,7 +57,7 @@ package final class CommandDefinition: Sendable {
     package let route: Route?
     /// The type of collection that the group of a single-key command stands for.
     package let collection: ContentType?
-    /// The elements that a single-key command needs, by default all of a `collection`.
+    /// The elements that a single-key command needs, by default a few of a `collection`.
     package let elements: ElementAccess?
     let work: AtomicCommand.Work?
     /// The implementation on the value of one key.
@@ -74,11 +74,13 @@ package final class CommandDefinition: Sendable {
         handler: AtomicCommand.Handler?, transactionHandler: TransactionContext.Handler?
     ) {
         (self.name, self.arity, self.group, self.summary) = (name, arity, group, summary)
-        (self.keys, isWrite, self.blocking, self.traits) = (keys, write, blocking, traits)
+        (self.keys, isWrite, self.blocking) = (keys, write, blocking)
         (nameBytes, self.route, self.work) = (Array(name.utf8), route, work)
         (self.handler, self.transactionHandler) = (handler, transactionHandler)
         collection = handler == nil ? nil : Self.collections[group]
-        self.elements = elements ?? (collection == nil ? nil : .all)
+        let isInPlace = write && collection != nil && collection != .stream
+        self.traits = isInPlace ? traits.union(.editsInPlace) : traits
+        self.elements = elements ?? (collection == nil ? nil : .few)
         var categories =
             categories ?? (subcommands.isEmpty ? .implied(by: group, isWrite: write) : [])
         if blocking != .never { categories.insert(.blocking) }
@@ -243,11 +245,4 @@ package final class CommandDefinition: Sendable {
 extension AtomicCommand {
     /// The declaration of the command; nil if its name is unknown.
     package var definition: CommandDefinition? { .of(self) }
-
-    /// Returns the elements that the command needs of a collection of this unchunked type. Returns
-    /// nil if it needs none, or is for another type.
-    func elementAccess(in type: ContentType) -> ElementAccess? {
-        guard let definition, definition.collection ?? type == type else { return nil }
-        return definition.elements
-    }
 }

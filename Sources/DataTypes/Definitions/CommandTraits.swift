@@ -38,6 +38,9 @@ package struct CommandTraits: OptionSet, Sendable {
     /// The command names the event for all writes of its type, since replicas see only records.
     package static let keyspaceEvent = Self(rawValue: 1 << 13)
 
+    /// The handler checks all limits before it changes the value, which is therefore not copied.
+    static let editsInPlace = Self(rawValue: 1 << 27)
+
     // MARK: - Replies
 
     /// The reply can hold the entire value of each key.

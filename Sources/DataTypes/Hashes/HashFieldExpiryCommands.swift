@@ -5,10 +5,11 @@ extension AtomicCommand {
     static let hashFieldCommands: [CommandDefinition] = [
         .writes(
             "hsetex", -6, "hash", "Sets hash fields and, optionally, their expiry.", traits: .fast,
-            access: .write, elements: .fields(step: 2)
+            access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            var fields = try fields(value, context)
+            var hash = try TableValue(taking: &value, .hash, context)
+            defer { hash.store(in: &value) }
             var (condition, keepsTTL, expiry): (String?, Bool, WallTime?) = (nil, false, nil)
             var index = 1
             while try arguments.option(index) != "FIELDS" {
@@ -25,35 +26,25 @@ extension AtomicCommand {
             }
             let pairs = try fieldArguments(arguments, index, argumentsPerField: 2)
             let names = stride(from: 0, to: pairs.count, by: 2).map { pairs[$0] }
-            let known = Set(fields.map(\.name))
-            let isConditionMet =
-                condition.map { condition in
-                    names.allSatisfy { known.contains($0) == (condition == "FXX") }
-                } ?? true
-            guard isConditionMet else { return .flag(false) }
-            var lookup = ElementNameIndex(fields, expectedLookups: names.count)
-            for (name, text) in zip(
-                names, stride(from: 1, to: pairs.count, by: 2).map { pairs[$0] })
-            {
-                let position = lookup.position(of: name, in: fields)
-                let newExpiry = keepsTTL ? position.flatMap { fields[$0].expiry } : expiry
-                if let position {
-                    fields[position] = CollectionElement(name, text, expiry: newExpiry)
-                } else {
-                    lookup.insert(name, at: fields.count)
-                    fields.append(CollectionElement(name, text, expiry: newExpiry))
-                }
+            let old = try hash.elements(named: names)
+            if let condition, old.contains(where: { ($0 != nil) != (condition == "FXX") }) {
+                return .flag(false)
             }
-            store(unexpired(fields, context), .hash, in: &value)
+            try hash.set(
+                names.indices.map {
+                    CollectionElement(
+                        names[$0], pairs[2 * $0 + 1], expiry: keepsTTL ? old[$0]?.expiry : expiry)
+                })
             return .flag(true)
         },
         .writes(
             "hgetex", -5, "hash",
             "Returns the values of hash fields and optionally sets or removes their expiry.",
-            traits: [.fast, .readsBack], elements: .fields(step: 1)
+            traits: [.fast, .readsBack]
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            var fields = try fields(value, context)
+            var hash = try TableValue(taking: &value, .hash, context)
+            defer { hash.store(in: &value) }
             let option = try arguments.option(1)
             var (index, expiry): (Int, WallTime?) = (1, nil)
             switch option {
@@ -64,31 +55,27 @@ extension AtomicCommand {
                 expiry = try fieldExpiry(option, arguments, at: 2, context)
             default: throw .syntax
             }
-            let names = try fieldArguments(arguments, index)
-            let lookup = ElementNameIndex(fields, expectedLookups: names.count)
-            let found = names.map { lookup.position(of: $0, in: fields) }
-            let replies = found.map { reply($0.map { fields[$0] }) }
-            if index > 1, value != nil {
-                for position in found.compactMap(\.self) { fields[position].expiry = expiry }
-                store(unexpired(fields, context), .hash, in: &value)
-            }
-            return .array(replies)
+            let found = try hash.elements(named: fieldArguments(arguments, index))
+            let values = CommandReply.array(found.map(reply))
+            try values.checkSize(context.maxReplySize)
+            guard index > 1 else { return values }
+            try hash.set(
+                found.compactMap { $0.map { CollectionElement($0.name, $0.value, expiry: expiry) } }
+            )
+            return values
         },
         .writes(
             "hgetdel", -5, "hash", "Returns the values of hash fields and deletes the fields.",
-            traits: [.fast, .removes], elements: .fields(step: 1)
+            traits: [.fast, .removes]
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            var fields = try fields(value, context)
+            var hash = try TableValue(taking: &value, .hash, context)
+            defer { hash.store(in: &value) }
             let names = try fieldArguments(arguments, 1)
-            let lookup = ElementNameIndex(fields, expectedLookups: names.count)
-            let replies = names.map {
-                reply(lookup.position(of: $0, in: fields).map { fields[$0] })
-            }
-            let deleted = Set(names)
-            fields.removeAll { deleted.contains($0.name) }
-            if value != nil { store(fields, .hash, in: &value) }
-            return .array(replies)
+            let values = CommandReply.array(try hash.elements(named: names).map(reply))
+            try values.checkSize(context.maxReplySize)
+            try hash.remove(names)
+            return values
         },
     ]
 

@@ -39,13 +39,9 @@ extension StoredValue {
     /// The fields with an expiry in an unchunked hash, or in one chunk of a hash.
     var expiringFields: [(name: [UInt8], expiry: WallTime)] {
         let text = bytes
-        var fields: [(name: [UInt8], expiry: WallTime)] = []
-        for line in CollectionTextCodec.lineRanges(in: text)
-        where text[line].count(where: { $0 == CollectionTextCodec.tab }) > 1 {
-            let field = CollectionTextCodec.element(text[line])
-            if let expiry = field.expiry { fields.append((field.name, expiry)) }
+        return CollectionTextCodec.expiringLines(in: text).map {
+            (CollectionTextCodec.element(text[$0.line]).name, $0.expiry)
         }
-        return fields
     }
 
     /// Returns an unchunked value without the hash fields that have expired at `time`, or nil if
@@ -54,13 +50,26 @@ extension StoredValue {
         if let expiry, expiry <= time { return nil }
         guard contentType == .hash else { return self }
         let text = bytes
-        var kept: [UInt8] = []
-        for line in CollectionTextCodec.lineRanges(in: text) {
-            let hasExpiry = text[line].count(where: { $0 == CollectionTextCodec.tab }) > 1
-            let fieldExpiry = hasExpiry ? CollectionTextCodec.element(text[line]).expiry : nil
-            if fieldExpiry.map({ $0 > time }) ?? true { kept += text[line] }
+        var (kept, start) = ([UInt8](), 0)
+        for (line, expiry) in CollectionTextCodec.expiringLines(in: text) where expiry <= time {
+            kept += text[start..<line.lowerBound]
+            start = line.upperBound
         }
+        kept += text[start...]
         return kept.isEmpty ? nil : StoredValue(kept, .hash, expiry: expiry)
+    }
+}
+
+extension CollectionTextCodec {
+    /// Returns the lines of a hash's fields that have an expiry, which is their third column.
+    static func expiringLines(in text: [UInt8]) -> [(line: Range<Int>, expiry: WallTime)] {
+        lineRanges(in: text).compactMap { line in
+            guard count(tab, in: text, line) > 1 else { return nil }
+            var start = line.lowerBound
+            for _ in 0..<2 { start = (text[start...].firstIndex(of: tab) ?? start) + 1 }
+            let digits = text[start..<line.upperBound].prefix { $0 != tab && $0 != lineFeed }
+            return Int64(decimal: Array(digits)).map { (line, WallTime(milliseconds: $0)) }
+        }
     }
 }
 

@@ -59,6 +59,14 @@ extension AtomicCommand {
     /// Encodes a mutation as a name, a header and the value. The header has one byte each for the
     /// level (1 for ALL), the content type and the kind of expiration, and 8 for its milliseconds.
     package init(_ mutation: Mutation) {
+        let isUsual = mutation.level != .all && mutation.expiration == .never
+        self = isUsual && mutation.change == .delete ? Self.delete : Self(encoding: mutation)
+    }
+
+    /// The command that all deletes at QUORUM share.
+    private static let delete = Self(encoding: Mutation(.delete, level: .quorum))
+
+    private init(encoding mutation: Mutation) {
         let (name, value, type): (String, [UInt8], ContentType) =
             switch mutation.change {
             case .set(let value, let type): (Mutation.setName, value, type)

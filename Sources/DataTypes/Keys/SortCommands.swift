@@ -85,7 +85,7 @@ extension TransactionContext {
         let names = elements
         defer {
             // Request all keys that the patterns refer to in one batch.
-            if transaction.missingInput != nil {
+            if transaction.isIncomplete {
                 let keys: [Key] = keyPatterns.flatMap { pattern in
                     names.map { Key(substitute(of: pattern, for: $0).key) }
                 }
@@ -113,7 +113,6 @@ extension TransactionContext {
             }
         }
         guard let target = options.target else { return .array(replies) }
-        var list: StoredValue?
         let stored = replies.map { reply in
             if case .bytes(let bytes) = reply {
                 CollectionElement(bytes)
@@ -121,8 +120,7 @@ extension TransactionContext {
                 CollectionElement([])
             }
         }
-        AtomicCommand.store(stored, .list, in: &list)
-        try transaction.set(target, to: list)
+        try transaction.set(target, to: StoredValue(elements: stored, .list))
         return .count(stored.count)
     }
 
@@ -183,10 +181,7 @@ extension TransactionContext {
         guard Key.isValid(key), let value = try transaction.stored(key) else { return nil }
         guard let field else { return value.contentType.isCollection ? nil : value.bytes }
         guard value.contentType.unchunked == .hash else { return nil }
-        try transaction.countInputs(value.totalSize / bytesPerInput)
-        var text = value.bytes
-        if value.contentType.isChunked { text = try transaction.value(of: key)?.bytes ?? [] }
-        guard let line = CollectionTextCodec.line(of: field, in: text) else { return nil }
-        return CollectionTextCodec.element(text[line]).value
+        try transaction.countInputs(1)
+        return try transaction.table(key, .hash).element(field)?.value
     }
 }

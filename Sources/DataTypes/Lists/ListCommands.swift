@@ -17,92 +17,81 @@ extension AtomicCommand {
             "llen", 2, "list", "Returns the length of a list.", traits: .fast, access: [],
             elements: .count
         ) {
-            (value, _, _) throws(CommandFailure) in .count(try elements(value, .list).count)
+            (value, _, context) throws(CommandFailure) in
+            .count(try ListValue(value, context).count)
         },
         .reads(
             "lrange", 4, "list", "Returns the elements of a list in a range of indexes.",
-            elements: .ranks(isReversed: false)
+            elements: .ranks
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let elements = try elements(value, .list)
-            let positions = clampedRange(
-                try arguments.integer(1), try arguments.integer(2), of: elements.count)
-            return .array(elements[positions].map { .bytes($0.name) })
+            (value, arguments, context) throws(CommandFailure) in
+            let list = try ListValue(value, context)
+            let indexes = try clampedRange(
+                arguments.integer(1), arguments.integer(2), of: list.count)
+            return .array(try list.elements(indexes).map { .bytes($0.name) })
         },
-        .reads("lindex", 3, "list", "Returns the list element at an index.", elements: .index) {
-            (value, arguments, _) throws(CommandFailure) in
-            let elements = try elements(value, .list)
-            guard let resolveIndex = resolveIndex(try arguments.count(1), of: elements.count) else {
+        .reads("lindex", 3, "list", "Returns the list element at an index.") {
+            (value, arguments, context) throws(CommandFailure) in
+            let list = try ListValue(value, context)
+            guard let index = resolveIndex(try arguments.count(1), of: list.count) else {
                 return .null
             }
-            return .bytes(elements[resolveIndex].name)
+            return try list.elements(index..<index + 1).first.map { .bytes($0.name) } ?? .null
         },
         .reads(
             "lpos", -3, "list", "Returns the indexes of matching elements in a list.",
-            elements: .search(.locate), work: .search, findPositions),
+            work: .search, findPositions),
         .writes(
-            "lset", 4, "list", "Replaces the list element at an index.", access: .write,
-            elements: .search(.replace)
+            "lset", 4, "list", "Replaces the list element at an index.", access: .write
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            var elements = try elements(value, .list)
+            (value, arguments, context) throws(CommandFailure) in
             guard value != nil else { throw CommandFailure(text: "ERR no such key") }
-            guard let resolveIndex = resolveIndex(try arguments.count(1), of: elements.count) else {
+            var list = try ListValue(taking: &value, context)
+            defer { list.store(in: &value) }
+            guard let index = resolveIndex(try arguments.count(1), of: list.count) else {
                 throw CommandFailure(text: "ERR index out of range")
             }
-            elements[resolveIndex].name = try arguments[2]
-            store(elements, .list, in: &value)
+            try list.replace(at: index, with: arguments[2])
             return .ok
         },
         .writes(
             "linsert", 5, "list", "Inserts an element before or after another element of a list.",
-            access: .write, elements: .search(.insert), work: .search
+            access: .write, work: .search
         ) {
-            (value, arguments, _) throws(CommandFailure) in
+            (value, arguments, context) throws(CommandFailure) in
             let side = try arguments.option(1)
             guard side == "BEFORE" || side == "AFTER" else { throw .syntax }
-            var elements = try elements(value, .list)
             guard value != nil else { return .count(0) }
-            let pivot = try arguments[2]
-            guard let resolveIndex = elements.firstIndex(where: { $0.name == pivot }) else {
-                return .integer(-1)
-            }
-            elements.insert(
-                CollectionElement(try arguments[3]),
-                at: side == "AFTER" ? resolveIndex + 1 : resolveIndex)
-            store(elements, .list, in: &value)
-            return .count(elements.count)
+            var list = try ListValue(taking: &value, context)
+            defer { list.store(in: &value) }
+            guard let pivot = try list.matches(of: arguments[2], fromHead: true, limit: 1).first
+            else { return .integer(-1) }
+            try list.insert(arguments[3], beside: pivot, after: side == "AFTER")
+            return .count(list.count)
         },
         .writes(
             "lrem", 4, "list", "Removes occurrences of an element from a list.", traits: .removes,
-            access: .write, elements: .search(.remove), work: .search
+            access: .write, work: .search
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            var elements = try elements(value, .list)
-            let (count, name) = (try arguments.count(1), try arguments[2])
-            var remaining = count == 0 ? Int.max : abs(max(count, -Int.max))
-            let before = elements.count
-            if count < 0 { elements.reverse() }
-            elements.removeAll { element in
-                guard remaining > 0, element.name == name else { return false }
-                remaining -= 1
-                return true
-            }
-            if count < 0 { elements.reverse() }
-            if elements.count < before { store(elements, .list, in: &value) }
-            return .count(before - elements.count)
+            (value, arguments, context) throws(CommandFailure) in
+            var list = try ListValue(taking: &value, context)
+            defer { list.store(in: &value) }
+            let count = try arguments.count(1)
+            let matches = try list.matches(
+                of: arguments[2], fromHead: count >= 0,
+                limit: count == 0 ? .max : Int(clamping: count.magnitude))
+            try list.remove(matches)
+            return .count(matches.count)
         },
         .writes(
             "ltrim", 4, "list", "Trims a list to a range of indexes.", traits: .removes,
-            access: .write, elements: .trim
+            access: .write
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let elements = try elements(value, .list)
-            let retained = clampedRange(
-                try arguments.integer(1), try arguments.integer(2), of: elements.count)
-            if retained.count < elements.count {
-                store(Array(elements[retained]), .list, in: &value)
-            }
+            (value, arguments, context) throws(CommandFailure) in
+            var list = try ListValue(taking: &value, context)
+            defer { list.store(in: &value) }
+            try list.trim(
+                to: clampedRange(arguments.integer(1), arguments.integer(2), of: list.count))
             return .ok
         },
     ]
@@ -113,69 +102,63 @@ extension AtomicCommand {
         return (0..<count).contains(position) ? position : nil
     }
 
-    /// The fast path for RPUSH and LPUSH on a list that is already parsed. Returns the new length,
-    /// or nil if the command must run through its regular handler.
-    func push(to value: inout StoredValue?, _ context: Context) -> Int? {
-        guard arguments.count > 1, value?.contentType == .list,
-            case .push(let atHead)? = definition?.elements
-        else { return nil }
-        return value?.push(
-            arguments.dropFirst().map { CollectionElement($0) }, atHead: atHead,
-            within: context.maxValueSize)
-    }
-
     private static func push(
         _ name: String, _ summary: String, atHead: Bool, creates: Bool = true,
         traits: CommandTraits = []
     ) -> CommandDefinition {
         .writes(
-            name, -3, "list", summary, traits: traits.union(.fast), access: .write,
-            elements: .push(atHead: atHead)
+            name, -3, "list", summary, traits: traits.union(.fast), access: .write
         ) {
-            (value, arguments, _) throws(CommandFailure) in
+            (value, arguments, context) throws(CommandFailure) in
             guard creates || value != nil else { return .count(0) }
-            var elements = try elements(value, .list)
-            let new = arguments.rest(1).map { CollectionElement($0) }
-            if atHead {
-                elements.insert(contentsOf: new.reversed(), at: 0)
-            } else {
-                elements += new
-            }
-            store(elements, .list, in: &value)
-            return .count(elements.count)
+            var list = try ListValue(taking: &value, context)
+            defer { list.store(in: &value) }
+            try list.push(arguments.rest(1), atHead: atHead)
+            return .count(list.count)
         }
     }
 
     private static func pop(_ name: String, _ summary: String, atHead: Bool) -> CommandDefinition {
         .writes(
-            name, -2, "list", summary, traits: [.fast, .removes], elements: .pop(atHead: atHead)
+            name, -2, "list", summary, traits: [.fast, .removes], elements: .pop
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let count = arguments.count > 1 ? try arguments.count(1) : 1
-            guard count >= 0 else {
-                throw .notPositive
-            }
-            var elements = try elements(value, .list)
+            (value, arguments, context) throws(CommandFailure) in
+            let count = try arguments.popCount
             guard value != nil else { return .null }
-            let taken =
-                atHead
-                ? Array(elements.prefix(count)) : Array(elements.suffix(count).reversed())
-            if atHead {
-                elements.removeFirst(taken.count)
-            } else {
-                elements.removeLast(taken.count)
-            }
-            store(elements, .list, in: &value)
-            let replies = taken.map { CommandReply.bytes($0.name) }
-            return arguments.count > 1 ? .array(replies) : replies.first ?? .null
+            var list = try ListValue(taking: &value, context)
+            defer { list.store(in: &value) }
+            let indexes = 0..<list.count
+            let popped = atHead ? indexes.prefix(count) : indexes.suffix(count)
+            var taken = try list.elements(popped).map { CommandReply.bytes($0.name) }
+            if !atHead { taken.reverse() }
+            try list.remove(popped)
+            return arguments.count > 1 ? .array(taken) : taken.first ?? .null
         }
     }
 
     /// Implements `LPOS key ELEMENT [RANK N] [COUNT N] [MAXLEN N]`.
-    private static let findPositions: Handler = { (value, arguments, _) throws(CommandFailure) in
-        let elements = try elements(value, .list)
-        var search = try PositionSearch(arguments, length: elements.count)
-        search.visit(elements)
-        return search.reply
+    private static let findPositions: Handler = {
+        (value, arguments, context) throws(CommandFailure) in
+        let list = try ListValue(value, context)
+        var (rank, count, maxLength): (Int, Int?, Int) = (1, nil, 0)
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let number = try arguments.count(index + 1)
+            switch try arguments.option(index) {
+            case "RANK": rank = number
+            case "COUNT" where number >= 0: count = number
+            case "MAXLEN" where number >= 0: maxLength = number
+            default: throw .syntax
+            }
+        }
+        guard rank != 0, rank > -Int.max else {
+            throw CommandFailure(text: "ERR RANK can't be zero")
+        }
+        let skipped = min(abs(rank) - 1, list.count)
+        let matches = try list.matches(
+            of: arguments[1], fromHead: rank > 0,
+            limit: skipped + min(count == 0 ? .max : count ?? 1, list.count),
+            maxLength: maxLength > 0 ? maxLength : .max)
+        let positions = matches.dropFirst(skipped).map { CommandReply.count($0.index) }
+        return count == nil ? positions.first ?? .null : .array(positions)
     }
 }

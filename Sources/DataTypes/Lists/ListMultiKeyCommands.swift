@@ -56,7 +56,6 @@ extension TransactionContext {
             (transaction, arguments) throws(CommandFailure) in
             for key in arguments.rest(1).dropLast() {
                 let reply = transaction.perform([Array(popCommand.utf8), key])
-                if transaction.missingInput != nil { return reply }
                 switch reply {
                 case .null, .array([]): continue
                 case .array(let replies): return .array([.bytes(key)] + replies)

@@ -6,9 +6,11 @@ extension AtomicCommand {
             "dump", 2, "generic", "Returns the value of a key serialised in RDB format.",
             traits: .returnsValue, elements: .all
         ) {
-            (value, _, _) throws(CommandFailure) in
+            (value, _, context) throws(CommandFailure) in
             guard let value else { return .null }
-            guard let dump = RedisDump.encoded(value) else {
+            guard value.contentType.unchunked != .stream,
+                let dump = RedisDump.encoded(try value.reassembled(context))
+            else {
                 throw CommandFailure(text: "ERR streams cannot be dumped")
             }
             return .bytes(dump)
@@ -58,7 +60,7 @@ extension AtomicCommand {
             throw CommandFailure(text: error.text)
         }
         if restored?.contentType == .hash {
-            store(try fields(restored, context), .hash, in: &restored)
+            restored = restored?.unexpired(at: context.now)
         }
         if ttl > 0 {
             let time = isAbsolute ? 0 : context.now.milliseconds

@@ -184,15 +184,13 @@ package struct RedisDump {
         guard type == .sortedSet else {
             return StoredValue(CollectionTextCodec.encode(elements), type)
         }
-        var value: StoredValue?
         var members: [ScoredMember] = []
         for element in elements {
             guard let score = AtomicCommand.parseDouble(element.value ?? []) else { return nil }
             members.append(ScoredMember(member: element.name, score: score))
         }
         guard Set(members.map(\.member)).count == members.count else { return nil }
-        AtomicCommand.store(members, in: &value)
-        return value
+        return StoredValue(members: members)
     }
 
     private mutating func strings() -> [[UInt8]]? {

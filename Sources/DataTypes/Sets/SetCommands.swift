@@ -5,90 +5,75 @@ extension AtomicCommand {
     static let setCommands: [CommandDefinition] = [
         .writes(
             "sadd", -3, "set", "Adds members to a set.", traits: [.fast, .keyspaceEvent],
-            access: .write, elements: .each
+            access: .write
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            var members = try elements(value, .set)
-            let before = members.count
-            var positions = ElementNameIndex(members, expectedLookups: arguments.count)
-            for name in arguments.rest(1) where positions.position(of: name, in: members) == nil {
-                positions.insert(name, at: members.count)
-                members.append(CollectionElement(name))
-            }
-            if members.count > before { store(members, .set, in: &value) }
-            return .count(members.count - before)
+            (value, arguments, context) throws(CommandFailure) in
+            var set = try TableValue(taking: &value, .set, context)
+            defer { set.store(in: &value) }
+            return .count(try set.set(arguments.rest(1).map { CollectionElement($0) }))
         },
         .writes(
             "srem", -3, "set", "Removes members from a set.", traits: [.fast, .removes],
-            access: .write, elements: .each
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            var members = try elements(value, .set)
-            let names = Set(arguments.rest(1))
-            let before = members.count
-            members.removeAll { names.contains($0.name) }
-            if members.count < before { store(members, .set, in: &value) }
-            return .count(before - members.count)
-        },
+            access: .write, removeElements(.set)),
         .reads("smembers", 2, "set", "Returns all members of a set.", elements: .listing(.members))
         {
-            (value, _, _) throws(CommandFailure) in
-            .set(try elements(value, .set).map { .bytes($0.name) })
+            (value, _, context) throws(CommandFailure) in
+            let set = try TableValue(value, .set, context)
+            return .set(try set.elements(0..<set.count).map { .bytes($0.name) })
         },
         .reads(
             "scard", 2, "set", "Returns the number of members in a set.", traits: .fast, access: [],
-            elements: .count
-        ) {
-            (value, _, _) throws(CommandFailure) in .count(try elements(value, .set).count)
-        },
+            elements: .count, countElements(.set)),
         .reads(
             "sismember", 3, "set", "Checks whether a value is a member of a set.", traits: .fast,
-            access: [], elements: .one
+            access: []
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let name = try arguments[1]
-            return .flag(try elements(value, .set).contains { $0.name == name })
+            (value, arguments, context) throws(CommandFailure) in
+            .flag(try TableValue(value, .set, context).element(arguments[1]) != nil)
         },
         .reads(
             "smismember", -3, "set", "Checks whether each of several values is a member of a set.",
-            traits: .fast, elements: .several
+            traits: .fast
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let members = try elements(value, .set)
-            let positions = ElementNameIndex(members, expectedLookups: arguments.count)
-            return .array(
-                arguments.rest(1).map { .flag(positions.position(of: $0, in: members) != nil) })
+            (value, arguments, context) throws(CommandFailure) in
+            let found = try TableValue(value, .set, context).elements(named: arguments.rest(1))
+            return .array(found.map { .flag($0 != nil) })
         },
         .writes(
             "spop", -2, "set", "Removes and returns random members of a set.",
             traits: [.fast, .removes], elements: .random
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            let count = arguments.count > 1 ? try arguments.count(1) : 1
-            guard count >= 0 else {
-                throw .notPositive
-            }
-            var members = try elements(value, .set)
-            let positions = Set(randomIndexes(count, of: members.count, context))
-            let taken = members.indices.filter(positions.contains).map {
-                CommandReply.bytes(members[$0].name)
-            }
-            members = members.indices.filter { !positions.contains($0) }.map { members[$0] }
-            if !taken.isEmpty { store(members, .set, in: &value) }
+            let count = try arguments.popCount
+            var set = try TableValue(taking: &value, .set, context)
+            defer { set.store(in: &value) }
+            let ranks = randomIndexes(count, of: set.count, context).sorted()
+            let names = try set.elements(at: ranks).map { $0.name }
+            let taken = names.map { CommandReply.bytes($0) }
+            try CommandReply.set(taken).checkSize(context.maxReplySize)
+            try set.remove(names)
             return arguments.count > 1 ? .set(taken) : taken.first ?? .null
         },
-        .reads("srandmember", -2, "set", "Returns random members of a set.", elements: .random) {
-            (value, arguments, context) throws(CommandFailure) in
-            let members = try elements(value, .set)
-            let count = arguments.count > 1 ? try randomCount(arguments) : 1
-            let picked = randomIndexes(count, of: members.count, context).map {
-                CommandReply.bytes(members[$0].name)
-            }
-            return arguments.count > 1 ? .array(picked) : picked.first ?? .null
-        },
-        .reads("sscan", -3, "set", "Iterates over the members of a set.", elements: .scan) {
-            (value, arguments, _) throws(CommandFailure) in
-            try scan(try elements(value, .set), arguments) { [.bytes($0.name)] }
-        },
+        .reads(
+            "srandmember", -2, "set", "Returns random members of a set.", elements: .random,
+            randomElements(.set)),
+        .reads(
+            "sscan", -3, "set", "Iterates over the members of a set.", elements: .scan, scan(.set)),
     ]
+
+    /// Implements HLEN, SCARD and ZCARD.
+    static func countElements(_ type: ContentType) -> Handler {
+        { (value, _, context) throws(CommandFailure) in
+            .count(try TableValue(value, type, context).count)
+        }
+    }
+
+    /// Implements HDEL, SREM and ZREM.
+    static func removeElements(_ type: ContentType) -> Handler {
+        { (value, arguments, context) throws(CommandFailure) in
+            var table = try TableValue(taking: &value, type, context)
+            defer { table.store(in: &value) }
+            return .count(try table.remove(arguments.rest(1)))
+        }
+    }
 }

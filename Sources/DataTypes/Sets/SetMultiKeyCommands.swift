@@ -3,6 +3,58 @@ import GrepvineDistCore
 /// A way to combine sets or sorted sets.
 enum SetOperation { case union, intersection, difference }
 
+/// The arguments of ZUNION, ZINTER and ZDIFF: `NUMKEYS KEY… [WEIGHTS WEIGHT…] [AGGREGATE SUM |
+/// MIN | MAX] [WITHSCORES]`.
+struct SetOperationOptions {
+    let keys: [[UInt8]]
+    var weights: [Double]
+    var aggregate = "SUM"
+    var withScores = false
+    /// Whether a sorted set is of the wrong type, as for SUNION.
+    var onlySets = false
+
+    init(_ keys: some Sequence<[UInt8]>, onlySets: Bool) {
+        (self.keys, self.onlySets) = (Array(keys), onlySets)
+        weights = self.keys.map { _ in 1 }
+    }
+
+    init(_ arguments: CommandArguments, countAt position: Int) throws(CommandFailure) {
+        keys = try TransactionContext.keys(arguments, countAt: position)
+        weights = keys.map { _ in 1 }
+        var index = position + 1 + keys.count
+        while index < arguments.count {
+            switch try arguments.option(index) {
+            case "WEIGHTS":
+                for key in keys.indices {
+                    guard let weight = AtomicCommand.parseDouble(try arguments[index + 1 + key])
+                    else {
+                        throw CommandFailure(text: "ERR weight value is not a float")
+                    }
+                    weights[key] = weight
+                }
+                index += keys.count
+            case "AGGREGATE":
+                index += 1
+                aggregate = try arguments.option(index)
+                guard ["SUM", "MIN", "MAX"].contains(aggregate) else { throw .syntax }
+            case "WITHSCORES": withScores = true
+            default: throw .syntax
+            }
+            index += 1
+        }
+    }
+
+    func join(_ left: Double, _ right: Double) -> Double {
+        switch aggregate {
+        case "MIN": return min(left, right)
+        case "MAX": return max(left, right)
+        default:
+            let sum = left + right
+            return sum.isNaN ? 0 : sum
+        }
+    }
+}
+
 /// The multi-key set commands.
 extension TransactionContext {
     static let setCommands: [CommandDefinition] = setMoves + setOperations
@@ -37,45 +89,74 @@ extension TransactionContext {
                     name, -2, (1, -1, 1), "set", summary, write: false, traits: .returnsSelection
                 ) {
                     (transaction, arguments) throws(CommandFailure) in
-                    .set(try combine(&transaction, operation, arguments.rest(1)).map { .bytes($0) })
+                    let options = SetOperationOptions(arguments.rest(1), onlySets: true)
+                    return .set(
+                        try transaction.combine(operation, options).map { .bytes($0.member) })
                 },
                 .multiKey(
                     name + "store", -3, (1, -1, 1), "set", summary + " Stores the result in a key.",
                     access: (.write, .read)
                 ) {
                     (transaction, arguments) throws(CommandFailure) in
-                    let members = try combine(&transaction, operation, arguments.rest(2))
-                    var value: StoredValue?
-                    AtomicCommand.store(members.map { CollectionElement($0) }, .set, in: &value)
-                    try transaction.set(try arguments[1], to: value)
+                    let options = SetOperationOptions(arguments.rest(2), onlySets: true)
+                    let members = try transaction.combine(operation, options).map {
+                        CollectionElement($0.member)
+                    }
+                    try transaction.set(try arguments[1], to: StoredValue(elements: members, .set))
                     return .count(members.count)
                 },
             ]
         }
 
-    /// Returns the intersection, difference or union of sets, with the members in order of first
-    /// occurrence.
-    private static func combine(
-        _ transaction: inout TransactionContext, _ operation: SetOperation,
-        _ keys: ArraySlice<[UInt8]>
-    ) throws(CommandFailure) -> [[UInt8]] {
-        try transaction.prepare(inputs: Array(keys))
-        var members: [Key] = []
-        var others: Set<Key> = []
-        for (number, key) in keys.enumerated() {
-            let elements = try AtomicCommand.elements(try transaction.value(of: key), .set)
-            // A `Key` is hashed faster than an array.
-            let names: [Key] = elements.map { Key($0.name) }
-            switch operation {
-            case .union: members += names.filter { others.insert($0).inserted }
-            case _ where number == 0: members = names
-            case .difference: others.formUnion(names)
-            case .intersection:
-                others = Set(names)
-                members.removeAll { !others.contains($0) }
+    /// Returns the union, intersection or difference of sets and sorted sets, in no defined order.
+    /// An intersection reads only its smallest input in full, and a difference only its first.
+    mutating func combine(
+        _ operation: SetOperation, _ options: SetOperationOptions
+    ) throws(CommandFailure) -> [ScoredMember] {
+        try prepare(options.keys.map { Key($0) })
+        var sets: [TableValue] = []
+        for key in options.keys {
+            let isSet = try kind(of: key) == ContentType.set.kind || options.onlySets
+            sets.append(try table(key, isSet ? .set : .sortedSet))
+        }
+        func weighted(_ score: Double, _ input: Int) -> Double {
+            let product = score * options.weights[input]
+            return product.isNaN ? 0 : product
+        }
+        guard operation != .union else {
+            for set in sets { try countInputs(max(1, set.count, set.bytes / 64)) }
+            var (members, positions) = ([ScoredMember](), [Key: Int]())
+            for (input, set) in sets.enumerated() {
+                for var member in try set.members(0..<set.count) {
+                    member.score = weighted(member.score, input)
+                    if input > 0, let index = positions[Key(member.member)] {
+                        members[index].score = options.join(members[index].score, member.score)
+                    } else {
+                        if input + 1 < sets.count { positions[Key(member.member)] = members.count }
+                        members.append(member)
+                    }
+                }
+            }
+            return members
+        }
+        let smallest = sets.indices.min { sets[$0].count < sets[$1].count } ?? 0
+        let first = operation == .intersection ? smallest : 0
+        try countInputs(max(1, sets[first].count, sets[first].bytes / 64) * sets.count)
+        var members = try sets[first].members(0..<sets[first].count)
+        if operation == .intersection {
+            for index in members.indices {
+                members[index].score = weighted(members[index].score, first)
             }
         }
-        if operation == .difference { members.removeAll { others.contains($0) } }
-        return members.map { $0.bytes }
+        for (input, set) in sets.enumerated() where input != first {
+            let found = try set.elements(named: members.map { $0.member })
+            members = zip(members, found).compactMap { member, other in
+                guard operation == .intersection else { return other == nil ? member : nil }
+                guard let other else { return nil }
+                let score = options.join(member.score, weighted(ScoredMember(other).score, input))
+                return ScoredMember(member: member.member, score: score)
+            }
+        }
+        return members
     }
 }

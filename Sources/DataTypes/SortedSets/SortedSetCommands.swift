@@ -6,22 +6,34 @@ struct ScoredMember: Hashable, Sendable {
     var score: Double
 
     /// The member as an element of the stored text.
-    var element: CollectionElement { CollectionElement(member, Array(score.shortestText.utf8)) }
+    var element: CollectionElement {
+        let integer = score > 0 && score < 1e15 ? Int64(exactly: score) : nil
+        return CollectionElement(member, integer?.decimal ?? Array(score.shortestText.utf8))
+    }
 
     init(member: [UInt8], score: Double) {
         self.member = member
         self.score = score
     }
 
+    /// The member of a set, which has no score, gets 1.
     init(_ element: CollectionElement) {
-        self.init(member: element.name, score: AtomicCommand.parseDouble(element.value ?? []) ?? 0)
+        let score = element.value.map { AtomicCommand.parseDouble($0) ?? 0 }
+        self.init(member: element.name, score: score ?? 1)
     }
 
     /// Returns the score on a member's line, which has no line feed, without decoding the member.
     static func score(ofLine line: ArraySlice<UInt8>) -> Double {
-        guard let tab = line.firstIndex(of: CollectionTextCodec.tab) else { return 0 }
+        guard let tab = line.lastIndex(of: CollectionTextCodec.tab) else { return 1 }
         let text = line[(tab + 1)...]
         return Double(digits: text) ?? AtomicCommand.parseDouble(Array(text)) ?? 0
+    }
+
+    /// Returns whether this member comes after the one on a line, which has no line feed.
+    func follows(_ line: ArraySlice<UInt8>) -> Bool {
+        let other = Self.score(ofLine: line)
+        guard other == score else { return other < score }
+        return CollectionTextCodec.element(line).name.lexicographicallyPrecedes(member)
     }
 
     /// Orders by score, then lexicographically by member.
@@ -31,10 +43,74 @@ struct ScoredMember: Hashable, Sendable {
     }
 }
 
-/// The inclusive or exclusive bound of a range.
-struct RangeBound<Value> {
-    let value: Value
-    let isInclusive: Bool
+/// The members of a sorted set between two ranks, two scores or two names.
+enum MemberRange {
+    /// Whether a line lies before a bound of the range.
+    typealias Bound = (ArraySlice<UInt8>) -> Bool
+
+    enum Kind { case rank, score, name }
+
+    case ranks(Int64, Int64)
+    case between(Bound, Bound)
+
+    /// Parses the bounds in the first two arguments: ranks, scores such as `5`, `(5` and `+inf`, or
+    /// names such as `[a`, `(b`, `-` and `+`.
+    ///
+    /// - Parameter isReversed: Whether the arguments count from the highest member.
+    init(_ arguments: CommandArguments, by kind: Kind, isReversed: Bool = false)
+        throws(CommandFailure)
+    {
+        let (low, high) = isReversed ? (2, 1) : (1, 2)
+        switch kind {
+        case .rank:
+            let (start, stop) = (try arguments.integer(low), try arguments.integer(high))
+            self = isReversed ? .ranks(~start, ~stop) : .ranks(start, stop)
+        case .score:
+            self = try .between(
+                Self.bound(score: arguments[low], isUpper: false),
+                Self.bound(score: arguments[high], isUpper: true))
+        case .name:
+            self = try .between(
+                Self.bound(name: arguments[low], isUpper: false),
+                Self.bound(name: arguments[high], isUpper: true))
+        }
+    }
+
+    private static func bound(score text: [UInt8], isUpper: Bool) throws(CommandFailure) -> Bound {
+        let isOpen = text.first == UInt8(ascii: "(")
+        guard let limit = AtomicCommand.parseDouble(isOpen ? Array(text.dropFirst()) : text) else {
+            throw CommandFailure(text: "ERR min or max is not a float")
+        }
+        return { line in
+            let score = ScoredMember.score(ofLine: line)
+            return score == limit ? isUpper != isOpen : score < limit
+        }
+    }
+
+    /// As in Redis, a range of names is defined only if all members have the same score.
+    private static func bound(name text: [UInt8], isUpper: Bool) throws(CommandFailure) -> Bound {
+        switch (text.first, text.count) {
+        case (UInt8(ascii: "-"), 1): return { _ in false }
+        case (UInt8(ascii: "+"), 1): return { _ in true }
+        case (UInt8(ascii: "["), _), (UInt8(ascii: "("), _):
+            let (limit, isOpen) = (Array(text.dropFirst()), text[0] == UInt8(ascii: "("))
+            return { line in
+                let name = CollectionTextCodec.element(line).name
+                return name == limit ? isUpper != isOpen : name.lexicographicallyPrecedes(limit)
+            }
+        default: throw CommandFailure(text: "ERR min or max not valid string range item")
+        }
+    }
+
+    func ranks(in set: TableValue) throws(CommandFailure) -> Range<Int> {
+        switch self {
+        case .ranks(let start, let stop):
+            return AtomicCommand.clampedRange(start, stop, of: set.count)
+        case .between(let low, let high):
+            let start = try set.rank(after: low)
+            return start..<max(start, try set.rank(after: high))
+        }
+    }
 }
 
 extension AtomicCommand {
@@ -44,98 +120,50 @@ extension AtomicCommand {
     private static let sortedSetWrites: [CommandDefinition] = [
         .writes(
             "zadd", -4, "sortedset", "Adds members to a sorted set, or updates their scores.",
-            traits: [.fast, .keyspaceEvent], access: .write, elements: .scores(isIncrement: false)
+            traits: [.fast, .keyspaceEvent], access: .write
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try updateScores(&value, arguments, isIncrement: false)
+            (value, arguments, context) throws(CommandFailure) in
+            try setScores(ZAddArguments(arguments.all), in: &value, context)
         },
         .writes(
             "zincrby", 4, "sortedset", "Increments the score of a sorted set member.",
-            traits: .fast, elements: .scores(isIncrement: true)
+            traits: .fast
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try updateScores(&value, arguments, isIncrement: true)
+            (value, arguments, context) throws(CommandFailure) in
+            try setScores(ZAddArguments(arguments.all, isIncrement: true), in: &value, context)
         },
         .writes(
             "zrem", -3, "sortedset", "Removes members from a sorted set.",
-            traits: [.fast, .removes], access: .write, elements: .each
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let names = Set(arguments.rest(1))
-            return try remove(from: &value) { _, member in names.contains(member.member) }
-        },
-        .writes(
-            "zremrangebyscore", 4, "sortedset",
-            "Removes the members of a sorted set in a range of scores.", traits: .removes,
-            access: .write, elements: .scoreRange(isReversed: false)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let range = try scoreFilter(arguments[1], arguments[2])
-            return try remove(from: &value) { _, member in range(member) }
-        },
-        .writes(
-            "zremrangebyrank", 4, "sortedset",
-            "Removes the members of a sorted set in a range of ranks.", traits: .removes,
-            access: .write, elements: .ranks(isReversed: false)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let count = try members(value).count
-            let positions = clampedRange(
-                try arguments.integer(1), try arguments.integer(2), of: count)
-            return try remove(from: &value) { position, _ in positions.contains(position) }
-        },
-        .writes(
-            "zremrangebylex", 4, "sortedset",
-            "Removes the members of a sorted set in a lexicographical range.", traits: .removes,
-            access: .write
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let range = try lexFilter(arguments[1], arguments[2])
-            return try remove(from: &value) { _, member in range(member) }
-        },
+            traits: [.fast, .removes], access: .write, removeElements(.sortedSet)),
+        removeRange("zremrangebyscore", "a range of scores", by: .score),
+        removeRange("zremrangebyrank", "a range of ranks", by: .rank),
+        removeRange("zremrangebylex", "a lexicographical range", by: .name),
         pop("zpopmin", "Removes and returns the members with the lowest scores.", highest: false),
         pop("zpopmax", "Removes and returns the members with the highest scores.", highest: true),
     ]
 
     private static let sortedSetReads: [CommandDefinition] = [
         .reads(
-            "zscore", 3, "sortedset", "Returns the score of a sorted set member.", traits: .fast,
-            elements: .one
+            "zscore", 3, "sortedset", "Returns the score of a sorted set member.", traits: .fast
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let name = try arguments[1]
-            return try members(value).first { $0.member == name }.map { .double($0.score) }
+            (value, arguments, context) throws(CommandFailure) in
+            try TableValue(value, .sortedSet, context).score(of: arguments[1]).map { .double($0) }
                 ?? .null
         },
         .reads(
             "zmscore", -3, "sortedset", "Returns the scores of several sorted set members.",
-            traits: .fast, elements: .several
+            traits: .fast
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let scoreFilter = Dictionary(
-                try members(value).map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
-            return .array(arguments.rest(1).map { scoreFilter[$0].map { .double($0) } ?? .null })
+            (value, arguments, context) throws(CommandFailure) in
+            let found = try TableValue(value, .sortedSet, context).elements(
+                named: arguments.rest(1))
+            return .array(found.map { $0.map { .double(ScoredMember($0).score) } ?? .null })
         },
         .reads(
             "zcard", 2, "sortedset", "Returns the number of members in a sorted set.",
-            traits: .fast, access: [], elements: .count
-        ) {
-            (value, _, _) throws(CommandFailure) in .count(try members(value).count)
-        },
-        .reads(
-            "zcount", 4, "sortedset", "Counts the members of a sorted set in a range of scores.",
-            traits: .fast, elements: .scoreCount
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            .count(try members(value).count(where: try scoreFilter(arguments[1], arguments[2])))
-        },
-        .reads(
-            "zlexcount", 4, "sortedset",
-            "Counts the members of a sorted set in a lexicographical range.", traits: .fast
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            .count(try members(value).count(where: try lexFilter(arguments[1], arguments[2])))
-        },
+            traits: .fast, access: [], elements: .count, countElements(.sortedSet)),
+        countRange("zcount", "a range of scores", by: .score),
+        countRange("zlexcount", "a lexicographical range", by: .name),
         rank(
             "zrank", "Returns the rank of a member, counting from the lowest score.",
             reversed: false),
@@ -144,84 +172,29 @@ extension AtomicCommand {
             reversed: true),
         range(
             "zrange",
-            "Returns a range of sorted set members by rank, score or lexicographical order.", .range
-        ),
+            "Returns a range of sorted set members by rank, score or lexicographical order.",
+            by: .rank),
         range(
             "zrevrange", "Returns the members in a range of ranks, highest score first.",
-            .ranks(isReversed: true), implying: "REV"),
+            by: .rank, isReversed: true),
         range(
             "zrangebyscore", "Returns the members in a range of scores, lowest score first.",
-            .scoreRange(isReversed: false), implying: "BYSCORE"),
+            by: .score),
         range(
             "zrevrangebyscore", "Returns the members in a range of scores, highest score first.",
-            .scoreRange(isReversed: true), implying: "BYSCORE", "REV"),
+            by: .score, isReversed: true),
         range(
-            "zrangebylex", "Returns the members in a lexicographical range.", .lexRange,
-            implying: "BYLEX"),
+            "zrangebylex", "Returns the members in a lexicographical range.", by: .name),
         range(
             "zrevrangebylex", "Returns the members in a lexicographical range, in reverse order.",
-            .lexRange, implying: "BYLEX", "REV"),
+            by: .name, isReversed: true),
         .reads(
             "zrandmember", -2, "sortedset", "Returns random members of a sorted set.",
-            elements: .random
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try randomElements(try elements(value, .sortedSet), arguments, context) { element in
-                .double(parseDouble(element.value ?? []) ?? 0)
-            }
-        },
+            elements: .random, randomElements(.sortedSet)),
         .reads(
             "zscan", -3, "sortedset", "Iterates over the members and scores of a sorted set.",
-            elements: .scan
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try scan(try elements(value, .sortedSet), arguments) {
-                [.bytes($0.name), .bytes($0.value ?? [])]
-            }
-        },
+            elements: .scan, scan(.sortedSet)),
     ]
-
-    /// Returns the members of a sorted set in score order.
-    static func members(_ value: StoredValue?) throws(CommandFailure) -> [ScoredMember] {
-        if case .members(let members)? = value?.parsed { return members }
-        if value?.contentType == .sortedSet, let text = value?.lines {
-            return CollectionTextCodec.lineRanges(in: text).map { ScoredMember(line: $0, in: text) }
-        }
-        return try elements(value, .sortedSet).map { ScoredMember($0) }
-    }
-
-    static func store(_ members: [ScoredMember], in value: inout StoredValue?) {
-        store(ordered: members.sorted(by: <), in: &value)
-    }
-
-    /// Stores members that are already in order as a sorted set.
-    static func store(ordered members: [ScoredMember], in value: inout StoredValue?) {
-        value =
-            members.isEmpty
-            ? nil : StoredValue(.members(members), .sortedSet, expiry: value?.expiry)
-    }
-
-    /// Inserts a member at the position for its new score, removing it from its old position if it
-    /// has one.
-    private static func move(
-        _ name: [UInt8], from old: Double?, to new: Double, in set: inout [ScoredMember]
-    ) {
-        func position(of score: Double) -> Int {
-            let member = ScoredMember(member: name, score: score)
-            return set.indices.partitionPoint { set[$0] < member }
-        }
-        if let old {
-            let position = position(of: old)
-            if position < set.count, set[position].member == name {
-                set.remove(at: position)
-            } else {
-                // Binary search missed the member, so the stored set is out of order (the sorted
-                // set commands did not write it). Fall back to a linear search.
-                set.removeAll { $0.member == name }
-            }
-        }
-        set.insert(ScoredMember(member: name, score: new), at: position(of: new))
-    }
 
     static func parseDouble(_ text: [UInt8]) -> Double? {
         if let number = Double(decimal: text) { return number }
@@ -237,146 +210,126 @@ extension AtomicCommand {
         return number
     }
 
-    /// Parses one bound of a score range, such as `5`, `(5` or `+inf`.
-    static func scoreBound(_ text: [UInt8]) -> RangeBound<Double>? {
-        let isOpen = text.first == UInt8(ascii: "(")
-        return parseDouble(isOpen ? Array(text.dropFirst()) : text).map {
-            RangeBound(value: $0, isInclusive: !isOpen)
-        }
-    }
-
-    /// Returns a predicate for the score range between two bounds such as `5`, `(5` and `+inf`.
-    private static func scoreFilter(
-        _ first: [UInt8], _ last: [UInt8]
-    ) throws(CommandFailure) -> (ScoredMember) -> Bool {
-        let bounds = try [first, last].map { (text) throws(CommandFailure) in
-            guard let end = scoreBound(text) else {
-                throw CommandFailure(text: "ERR min or max is not a float")
-            }
-            return end
-        }
-        return { member in
-            (bounds[0].value < member.score
-                || bounds[0].isInclusive && bounds[0].value == member.score)
-                && (member.score < bounds[1].value
-                    || bounds[1].isInclusive && bounds[1].value == member.score)
-        }
-    }
-
-    /// Returns a predicate for the lexicographical range between two bounds such as `[a`, `(b`, `-`
-    /// and `+`.
-    private static func lexFilter(
-        _ first: [UInt8], _ last: [UInt8]
-    ) throws(CommandFailure) -> (ScoredMember) -> Bool {
-        let sides = try [first, last].map { (text) throws(CommandFailure) -> ([UInt8]) -> Int in
-            switch (text.first, text.count) {
-            case (UInt8(ascii: "-"), 1): return { _ in 1 }
-            case (UInt8(ascii: "+"), 1): return { _ in -1 }
-            case (UInt8(ascii: "["), _), (UInt8(ascii: "("), _):
-                let end = Array(text.dropFirst())
-                let whenEqual = text[0] == UInt8(ascii: "[") ? 0 : 2
-                return { member in
-                    if member == end { return whenEqual }
-                    return end.lexicographicallyPrecedes(member) ? 1 : -1
-                }
-            default: throw CommandFailure(text: "ERR min or max not valid string range item")
+    /// Implements ZADD, ZINCRBY and GEOADD.
+    static func setScores(
+        _ command: ZAddArguments, in value: inout StoredValue?, _ context: Context
+    ) throws(CommandFailure) -> CommandReply {
+        var set = try TableValue(taking: &value, .sortedSet, context)
+        defer { set.store(in: &value) }
+        let stored = try set.elements(named: command.pairs.lazy.map { $0.member })
+        var changes: [(new: ScoredMember, old: Double?)] = []
+        var (positions, tally) = ([Key: Int](), ZAddArguments.Tally())
+        for (pair, element) in zip(command.pairs, stored) {
+            let (old, position) = (
+                element.map { ScoredMember($0).score }, positions[Key(pair.member)]
+            )
+            let current = position.map { changes[$0].new.score } ?? old
+            guard let score = try command.score(of: pair, after: current, &tally) else { continue }
+            if let position {
+                changes[position].new.score = score
+            } else {
+                if stored.count > 1 { positions[Key(pair.member)] = changes.count }
+                changes.append((ScoredMember(member: pair.member, score: score), old))
             }
         }
-        return { member in
-            (0...1).contains(sides[0](member.member)) && (-1...0).contains(sides[1](member.member))
+        changes.removeAll { $0.new.score == $0.old }
+        try set.setScores(changes)
+        return command.reply(tally)
+    }
+
+    private static func removeRange(_ name: String, _ range: String, by kind: MemberRange.Kind)
+        -> CommandDefinition
+    {
+        .writes(
+            name, 4, "sortedset", "Removes the members of a sorted set in \(range).",
+            traits: .removes, access: .write
+        ) {
+            (value, arguments, context) throws(CommandFailure) in
+            let range = try MemberRange(arguments, by: kind)
+            var set = try TableValue(taking: &value, .sortedSet, context)
+            defer { set.store(in: &value) }
+            let ranks = try range.ranks(in: set)
+            try set.remove(ranks: ranks)
+            return .count(ranks.count)
         }
     }
 
-    /// The general path of ZADD and ZINCRBY. `updateScoresInPlace` is the fast path for a few
-    /// members.
-    private static func updateScores(
-        _ value: inout StoredValue?, _ arguments: CommandArguments, isIncrement: Bool
-    ) throws(CommandFailure) -> CommandReply {
-        let change = try ZAddArguments(arguments.all, isIncrement: isIncrement)
-        var set = try members(value)
-        let isBulk = change.pairs.count > 8
-        var scores =
-            isBulk
-            ? Dictionary(set.map { ($0.member, $0.score) }, uniquingKeysWith: { first, _ in first })
-            : [:]
-        var tally = ZAddArguments.Tally()
-        for pair in change.pairs {
-            let name = pair.member
-            let old = isBulk ? scores[name] : set.first { $0.member == name }?.score
-            guard let score = try change.score(of: pair, after: old, &tally).score else { continue }
-            if isBulk { scores[name] = score } else { move(name, from: old, to: score, in: &set) }
+    private static func countRange(_ name: String, _ range: String, by kind: MemberRange.Kind)
+        -> CommandDefinition
+    {
+        .reads(
+            name, 4, "sortedset", "Counts the members of a sorted set in \(range).", traits: .fast
+        ) {
+            (value, arguments, context) throws(CommandFailure) in
+            let set = try TableValue(value, .sortedSet, context)
+            return .count(try MemberRange(arguments, by: kind).ranks(in: set).count)
         }
-        if tally.added + tally.changed > 0 {
-            if isBulk { set = scores.map { ScoredMember(member: $0.key, score: $0.value) } }
-            store(set, in: &value)
-        }
-        return change.reply(tally)
-    }
-
-    private static func remove(
-        from value: inout StoredValue?, where shouldRemove: (Int, ScoredMember) -> Bool
-    ) throws(CommandFailure) -> CommandReply {
-        let set = try members(value)
-        let retained = set.enumerated().filter { !shouldRemove($0, $1) }.map(\.element)
-        if retained.count < set.count { store(retained, in: &value) }
-        return .count(set.count - retained.count)
     }
 
     private static func pop(_ name: String, _ summary: String, highest: Bool) -> CommandDefinition {
-        .writes(
-            name, -2, "sortedset", summary, traits: [.fast, .removes],
-            elements: .pop(atHead: !highest)
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            let count = arguments.count > 1 ? try arguments.count(1) : 1
-            guard count >= 0 else {
-                throw .notPositive
-            }
-            var set = try members(value)
-            let taken = highest ? Array(set.suffix(count).reversed()) : Array(set.prefix(count))
-            if highest { set.removeLast(taken.count) } else { set.removeFirst(taken.count) }
-            if !taken.isEmpty { store(set, in: &value) }
-            let replies = taken.flatMap { [CommandReply.bytes($0.member), .double($0.score)] }
-            return arguments.count > 1 ? .pairs(replies) : .array(replies)
+        .writes(name, -2, "sortedset", summary, traits: [.fast, .removes], elements: .pop) {
+            (value, arguments, context) throws(CommandFailure) in
+            let count = try arguments.popCount
+            var set = try TableValue(taking: &value, .sortedSet, context)
+            defer { set.store(in: &value) }
+            let ranks = highest ? (0..<set.count).suffix(count) : (0..<set.count).prefix(count)
+            let taken = try set.members(ranks)
+            try set.remove(ranks: ranks)
+            let reply = CommandReply.members(highest ? taken.reversed() : taken, withScores: true)
+            return arguments.count > 1 ? reply : .array(reply.elements)
         }
     }
 
     private static func rank(_ name: String, _ summary: String, reversed: Bool) -> CommandDefinition
     {
-        .reads(name, -3, "sortedset", summary, traits: .fast, elements: .rank(isReversed: reversed))
-        {
-            (value, arguments, _) throws(CommandFailure) in
-            let set = try members(value)
-            let name = try arguments[1]
+        .reads(name, -3, "sortedset", summary, traits: .fast, elements: .rank) {
+            (value, arguments, context) throws(CommandFailure) in
+            let set = try TableValue(value, .sortedSet, context)
             let withScore = arguments.count > 2
             if withScore, try arguments.option(2) != "WITHSCORE" { throw .syntax }
-            guard let position = set.firstIndex(where: { $0.member == name }) else { return .null }
+            guard let member = try set.element(arguments[1]).map({ ScoredMember($0) }) else {
+                return .null
+            }
+            let position = try set.rank(after: member.follows)
             let rank = CommandReply.count(reversed ? set.count - 1 - position : position)
-            return withScore ? .array([rank, .double(set[position].score)]) : rank
+            return withScore ? .array([rank, .double(member.score)]) : rank
         }
     }
 
+    /// Defines ZRANGE, or an older command whose name implies some of its options.
     private static func range(
-        _ name: String, _ summary: String, _ elements: ElementAccess, implying options: String...
+        _ name: String, _ summary: String, by kind: MemberRange.Kind, isReversed: Bool = false
     ) -> CommandDefinition {
-        .reads(name, -4, "sortedset", summary, elements: elements) {
-            (value, arguments, _) throws(CommandFailure) in try range(value, arguments, options)
+        .reads(name, -4, "sortedset", summary, elements: kind == .rank ? .ranks : .bounds) {
+            (value, arguments, context) throws(CommandFailure) in
+            let query = try RangeQuery(arguments, by: kind, isReversed: isReversed)
+            let set = try TableValue(value, .sortedSet, context)
+            let members = try set.members(query.ranks(in: set))
+            return .members(
+                query.isReversed ? members.reversed() : members, withScores: query.withScores)
         }
     }
+}
 
-    /// Implements `ZRANGE key START STOP [BYSCORE | BYLEX] [REV] [LIMIT OFFSET COUNT]
-    /// [WITHSCORES]`. Older commands such as ZREVRANGE pass the options that their name implies in
-    /// `implied`.
-    private static func range(
-        _ value: StoredValue?, _ arguments: CommandArguments, _ implied: [String]
-    ) throws(CommandFailure) -> CommandReply {
-        var options = Set(implied)
-        var limit: (offset: Int, count: Int)?
-        var index = 3
+/// The arguments of `ZRANGE key START STOP [BYSCORE | BYLEX] [REV] [LIMIT OFFSET COUNT]
+/// [WITHSCORES]`.
+struct RangeQuery {
+    private let range: MemberRange
+    private var limit: (offset: Int, count: Int)?
+    private(set) var isReversed: Bool
+    private(set) var withScores = false
+
+    init(_ arguments: CommandArguments, by kind: MemberRange.Kind = .rank, isReversed: Bool = false)
+        throws(CommandFailure)
+    {
+        self.isReversed = isReversed
+        var (kind, index) = (kind, 3)
         while index < arguments.count {
-            let option = try arguments.option(index)
-            switch option {
-            case "BYSCORE", "BYLEX", "REV", "WITHSCORES": options.insert(option)
+            switch try arguments.option(index) {
+            case "BYSCORE": kind = .score
+            case "BYLEX": kind = .name
+            case "REV": self.isReversed = true
+            case "WITHSCORES": withScores = true
             case "LIMIT":
                 limit = (try arguments.count(index + 1), try arguments.count(index + 2))
                 index += 2
@@ -384,35 +337,32 @@ extension AtomicCommand {
             }
             index += 1
         }
-        var set = try members(value)
-        let isReversed = options.contains("REV")
-        if options.contains("BYSCORE") || options.contains("BYLEX") {
-            let (first, last) = isReversed ? (2, 1) : (1, 2)
-            let isInRange =
-                options.contains("BYSCORE")
-                ? try scoreFilter(arguments[first], arguments[last])
-                : try lexFilter(arguments[first], arguments[last])
-            set = set.filter(isInRange)
-            if isReversed { set.reverse() }
-            if let limit {
-                guard limit.offset >= 0 else { return .array([]) }
-                let rest = set.dropFirst(limit.offset)
-                set = Array(limit.count < 0 ? rest : rest.prefix(limit.count))
-            }
-        } else {
-            guard limit == nil else {
-                throw CommandFailure(
-                    text: "ERR syntax error, LIMIT is only supported in combination with either"
-                        + " BYSCORE or BYLEX")
-            }
-            if isReversed { set.reverse() }
-            let positions = clampedRange(
-                try arguments.integer(1), try arguments.integer(2), of: set.count)
-            set = Array(set[positions])
+        guard limit == nil || kind != .rank else {
+            throw CommandFailure(
+                text: "ERR syntax error, LIMIT is only supported in combination with either"
+                    + " BYSCORE or BYLEX")
         }
-        guard options.contains("WITHSCORES") else {
-            return .array(set.map { .bytes($0.member) })
+        range = try MemberRange(arguments, by: kind, isReversed: self.isReversed)
+    }
+
+    func ranks(in set: TableValue) throws(CommandFailure) -> Range<Int> {
+        let all = try range.ranks(in: set)
+        guard let (offset, count) = limit else { return all }
+        guard offset >= 0 else { return 0..<0 }
+        let rest = isReversed ? all.dropLast(offset) : all.dropFirst(offset)
+        return count < 0 ? rest : isReversed ? rest.suffix(count) : rest.prefix(count)
+    }
+}
+
+extension CommandReply {
+    static func members(_ members: [ScoredMember], withScores: Bool) -> CommandReply {
+        guard withScores else { return .array(members.map { .bytes($0.member) }) }
+        var replies: [CommandReply] = []
+        replies.reserveCapacity(2 * members.count)
+        for member in members {
+            replies.append(.bytes(member.member))
+            replies.append(.double(member.score))
         }
-        return .pairs(set.flatMap { [.bytes($0.member), .double($0.score)] })
+        return .pairs(replies)
     }
 }

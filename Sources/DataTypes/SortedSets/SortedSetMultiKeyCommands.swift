@@ -22,10 +22,8 @@ extension TransactionContext {
                 ) {
                     (transaction, arguments) throws(CommandFailure) in
                     let options = try SetOperationOptions(arguments, countAt: 1)
-                    let members = try combine(&transaction, operation, options)
-                    return options.withScores
-                        ? .pairs(members.flatMap { [.bytes($0.member), .double($0.score)] })
-                        : .array(members.map { .bytes($0.member) })
+                    let members = try transaction.combine(operation, options)
+                    return .members(members.sorted(by: <), withScores: options.withScores)
                 },
                 .multiKey(
                     name + "store", -4, (1, 1, 1), "sortedset",
@@ -35,10 +33,8 @@ extension TransactionContext {
                     (transaction, arguments) throws(CommandFailure) in
                     let options = try SetOperationOptions(arguments, countAt: 2)
                     guard !options.withScores else { throw .syntax }
-                    let members = try combine(&transaction, operation, options)
-                    var value: StoredValue?
-                    AtomicCommand.store(ordered: members, in: &value)
-                    try transaction.set(try arguments[1], to: value)
+                    let members = try transaction.combine(operation, options)
+                    try transaction.set(try arguments[1], to: StoredValue(members: members))
                     return .count(members.count)
                 },
             ]
@@ -53,21 +49,13 @@ extension TransactionContext {
                 "Stores a range of members of a sorted set in a key.", access: (.write, .read)
             ) {
                 (transaction, arguments) throws(CommandFailure) in
-                let command =
-                    [Array("zrange".utf8)] + arguments.rest(2) + [Array("withscores".utf8)]
-                let reply = transaction.perform(command)
-                if case .error = reply { return reply }
-                let replies = reply.elements
-                var members: [ScoredMember] = []
-                for index in stride(from: 0, to: replies.count, by: 2) {
-                    guard case .bytes(let member) = replies[index],
-                        case .double(let score) = replies[index + 1]
-                    else { continue }
-                    members.append(ScoredMember(member: member, score: score))
-                }
-                var value: StoredValue?
-                AtomicCommand.store(members, in: &value)
-                try transaction.set(try arguments[1], to: value)
+                let query = try RangeQuery(CommandArguments([arguments[0]] + arguments.rest(3)))
+                let set = try transaction.table(arguments[2], .sortedSet)
+                let ranks = try query.ranks(in: set)
+                try transaction.countInputs(ranks.count)
+                let members = try set.elements(ranks)
+                try transaction.set(
+                    try arguments[1], to: StoredValue(elements: members, .sortedSet))
                 return .count(members.count)
             },
             multiPop("lmpop", "list", at: 1, "Pops elements from the first non-empty list."),
@@ -83,53 +71,8 @@ extension TransactionContext {
                 blocking: .firstArgument),
         ]
 
-    /// The arguments of ZUNION, ZINTER and ZDIFF: `NUMKEYS KEY… [WEIGHTS WEIGHT…] [AGGREGATE SUM |
-    /// MIN | MAX] [WITHSCORES]`.
-    private struct SetOperationOptions {
-        let keys: [[UInt8]]
-        var weights: [Double]
-        var aggregate = "SUM"
-        var withScores = false
-
-        init(_ arguments: CommandArguments, countAt position: Int) throws(CommandFailure) {
-            keys = try TransactionContext.keys(arguments, countAt: position)
-            weights = keys.map { _ in 1 }
-            var index = position + 1 + keys.count
-            while index < arguments.count {
-                switch try arguments.option(index) {
-                case "WEIGHTS":
-                    for key in keys.indices {
-                        guard let weight = AtomicCommand.parseDouble(try arguments[index + 1 + key])
-                        else {
-                            throw CommandFailure(text: "ERR weight value is not a float")
-                        }
-                        weights[key] = weight
-                    }
-                    index += keys.count
-                case "AGGREGATE":
-                    index += 1
-                    aggregate = try arguments.option(index)
-                    guard ["SUM", "MIN", "MAX"].contains(aggregate) else { throw .syntax }
-                case "WITHSCORES": withScores = true
-                default: throw .syntax
-                }
-                index += 1
-            }
-        }
-
-        func join(_ left: Double, _ right: Double) -> Double {
-            switch aggregate {
-            case "MIN": return min(left, right)
-            case "MAX": return max(left, right)
-            default:
-                let sum = left + right
-                return sum.isNaN ? 0 : sum
-            }
-        }
-    }
-
     /// Returns the keys that follow the `numkeys` argument.
-    private static func keys(
+    static func keys(
         _ arguments: CommandArguments, countAt position: Int
     ) throws(CommandFailure) -> [[UInt8]] {
         let count = try arguments.count(position)
@@ -139,56 +82,6 @@ extension TransactionContext {
         }
         guard count < arguments.count - position else { throw .syntax }
         return try arguments.slice(position + 1, count: count)
-    }
-
-    /// Returns the scored members of each key. Members of a plain set get the score 1.
-    private static func scores(
-        _ transaction: inout TransactionContext, _ keys: [[UInt8]]
-    ) throws(CommandFailure) -> [[ScoredMember]] {
-        try transaction.prepare(inputs: keys)
-        var sets: [[ScoredMember]] = []
-        for key in keys {
-            let value = try transaction.value(of: key)
-            if value?.contentType == .set {
-                sets.append(
-                    try AtomicCommand.elements(value, .set).map {
-                        ScoredMember(member: $0.name, score: 1)
-                    })
-            } else {
-                sets.append(try AtomicCommand.members(value))
-            }
-        }
-        return sets
-    }
-
-    private static func combine(
-        _ transaction: inout TransactionContext, _ operation: SetOperation,
-        _ options: SetOperationOptions
-    ) throws(CommandFailure) -> [ScoredMember] {
-        let sets = try scores(&transaction, options.keys)
-        // The members stay in the order of their sets, whose sorted runs make the sort cheap.
-        var joined: [ScoredMember] = []
-        var counts: [Int] = []
-        var positions = [Key: Int](minimumCapacity: sets.count > 1 ? sets[0].count : 0)
-        let (isUnion, isDifference) = (operation == .union, operation == .difference)
-        for (number, set) in sets.enumerated() {
-            for member in set {
-                let product = isDifference ? member.score : member.score * options.weights[number]
-                let score = product.isNaN ? 0 : product
-                if number > 0, let index = positions[Key(member.member)] {
-                    joined[index].score = options.join(joined[index].score, score)
-                    counts[index] += 1
-                } else if number == 0 || isUnion {
-                    if number + 1 < sets.count { positions[Key(member.member)] = joined.count }
-                    joined.append(ScoredMember(member: member.member, score: score))
-                    counts.append(1)
-                }
-            }
-        }
-        let required = isDifference ? 1 : sets.count
-        if !isUnion { joined = zip(joined, counts).filter { $0.1 == required }.map { $0.0 } }
-        joined.sort(by: <)
-        return joined
     }
 
     /// Defines ZINTERCARD or SINTERCARD, which take `NUMKEYS KEY… [LIMIT N]`.
@@ -212,15 +105,8 @@ extension TransactionContext {
                     throw CommandFailure(text: "ERR LIMIT can't be negative")
                 }
             }
-            let sets = try scores(&transaction, keys)
-            for key in keys where group == "set" {
-                let kind = try transaction.kind(of: key)
-                guard kind == nil || kind == ContentType.set.kind else { throw .wrongType }
-            }
-            let others = sets.dropFirst().map { members in Set(members.map { Key($0.member) }) }
-            let count = sets[0].count { member in
-                others.allSatisfy { $0.contains(Key(member.member)) }
-            }
+            let options = SetOperationOptions(keys, onlySets: group == "set")
+            let count = try transaction.combine(.intersection, options).count
             return .count(limit == 0 ? count : min(limit, count))
         }
     }

@@ -48,20 +48,20 @@ struct ZAddArguments {
     /// - Parameter old: The current score, or nil if the member does not exist.
     func score(
         of pair: ScoredMember, after old: Double?, _ tally: inout Tally
-    ) throws(CommandFailure) -> (score: Double?, Void) {
+    ) throws(CommandFailure) -> Double? {
         let score = isIncrement ? pair.score + (old ?? 0) : pair.score
         guard !score.isNaN else {
             throw CommandFailure(text: "ERR resulting score is not a number (NaN)")
         }
-        if old == nil ? options.contains("XX") : options.contains("NX") { return (nil, ()) }
+        if old == nil ? options.contains("XX") : options.contains("NX") { return nil }
         if let old,
             options.contains("GT") && score <= old || options.contains("LT") && score >= old
         {
-            return (nil, ())
+            return nil
         }
         tally.lastScore = score
         if old == nil { tally.added += 1 } else if old != score { tally.changed += 1 }
-        return (score, ())
+        return score
     }
 
     func reply(_ tally: Tally) -> CommandReply {

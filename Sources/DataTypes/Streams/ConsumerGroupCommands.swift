@@ -77,10 +77,10 @@ extension AtomicCommand {
     /// Throws if a reply that lists the pending entries could exceed the size of a network frame.
     static func requireFitsInReply(_ entries: [PendingEntry]) throws(CommandFailure) {
         let bytes = entries.reduce(0) { $0 + $1.consumer.count + 64 }
-        guard bytes > ChunkedList.maxLoadSize else { return }
+        guard bytes > StreamValue.maxRangeSize else { return }
         throw CommandFailure(
             text: "ERR the pending entries take \(bytes) bytes, the limit is"
-                + " \(ChunkedList.maxLoadSize); request fewer")
+                + " \(StreamValue.maxRangeSize); request fewer")
     }
 
     /// Returns the reply of XPENDING without a range.

@@ -101,7 +101,7 @@ struct PendingEntryList: Hashable, Sendable {
         var found: [PendingEntry] = []
         for part in stride(from: first, through: last, by: 1) where found.count < limit {
             let text = text(of: part, &loaded)
-            if !loaded.missing.isEmpty {
+            if !loaded.isComplete {
                 let following = stride(from: part + 1, to: min(last + 1, lastPart), by: 1)
                 let needed = limit - found.count - chunkIndex.chunks[part].elements
                 request(following, atLeast: part - first, entries: needed, &loaded)
@@ -205,11 +205,11 @@ struct PendingEntryList: Hashable, Sendable {
     mutating func splitIntoChunks(size: Int) {
         if lines.count > size / 4 {
             let newest = takeLines()
-            chunkIndex.append(newest)
+            chunkIndex.insertChunk(newest, at: lastPart)
         }
         // Every write to the stream includes the chunk index but few include a chunk, so the chunks
         // are twice as large as those of a hash.
-        chunkIndex.split(to: max(size / 4, 2 * ChunkedTable.targetChunkSize(of: chunkIndex.bytes)))
+        chunkIndex.split(to: max(size / 4, 2 * ChunkedWrite.bestChunkSize(for: chunkIndex.bytes)))
     }
 
     private mutating func takeLines() -> [UInt8] {

@@ -5,7 +5,7 @@ extension AtomicCommand {
     static let streamCommands: [CommandDefinition] = [
         .writes(
             "xadd", -5, "stream", "Appends an entry to a stream and optionally trims the stream.",
-            traits: [.fast, .keyspaceEvent], access: .write, elements: .newEntry, addEntry),
+            traits: [.fast, .keyspaceEvent, .editsInPlace], access: .write, addEntry),
         .writes(
             "xdel", -3, "stream", "Deletes entries from a stream.", traits: [.fast, .removes],
             access: .write
@@ -28,8 +28,9 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
             var index = 1
-            let count = try trim(&stream, arguments, &index)
-            guard let count, index == arguments.count else { throw .syntax }
+            guard let trimming = try Trimming(arguments, at: &index), index == arguments.count
+            else { throw .syntax }
+            let count = stream.trim(to: try trimming.length(of: stream))
             if count > 0 { stream.store(in: &value) }
             return .count(count)
         },
@@ -117,9 +118,7 @@ extension AtomicCommand {
             guard value != nil else { return .null }
             index += 1
         }
-        let trimIndex = index
-        var emptyStream = try StreamValue(nil)
-        _ = try trim(&emptyStream, arguments, &index)
+        let trimming = try Trimming(arguments, at: &index)
         if try arguments.option(index) == "NOMKSTREAM" {
             guard value != nil else { return .null }
             index += 1
@@ -130,27 +129,30 @@ extension AtomicCommand {
             throw CommandFailure(text: "ERR wrong number of arguments for 'xadd' command")
         }
         let id = try newID(idArgument, after: stream.lastID, context)
+        let length = try trimming?.length(of: stream, adding: id)
+        // The fields are escaped twice, so each byte can become four. Only a stream that may reach
+        // the limit is copied, so that the entry can be taken back.
+        let maxSize = fields.reduce(stream.maxEncodedSize + 64) { $0 + 4 * $1.count + 2 }
+        let old: StoredValue?? = maxSize > context.maxValueSize ? .some(value) : nil
+        value?.parsed = nil
         stream.add(StreamValue.Entry(id: id, fields: fields))
-        index = trimIndex
-        _ = try trim(&stream, arguments, &index)
+        if let length { _ = stream.trim(to: length) }
         stream.store(in: &value)
+        if let old {
+            do throws(CommandFailure) {
+                try value?.checkSize(context, replacing: old)
+            } catch {
+                value = old
+                throw error
+            }
+        }
+        if context.allowsChunks,
+            stream.lines.count > ChunkedWrite.maxUnchunkedSize(context.chunkSize)
+        {
+            stream.splitIfLarge(size: context.chunkSize)
+            stream.store(in: &value)
+        }
         return .bytes(id.text)
-    }
-
-    /// The fast path for XADD without options on a stream that is already parsed, which does not
-    /// copy the stream. Returns nil if the command must run through its regular handler.
-    func appendEntry(to value: inout StoredValue?, _ context: Context) -> StreamID? {
-        guard arguments.count >= 4, arguments.count % 2 == 0,
-            case .stream(var stream)? = value?.parsed, case .newEntry? = definition?.elements,
-            let id = try? Self.newID(arguments[1], after: stream.lastID, context),
-            // The fields are escaped twice, so each byte can become four.
-            stream.maxEncodedSize + 4 * size + 2 * arguments.count + 64 <= context.maxValueSize
-        else { return nil }
-        // Drop the second reference to the entries to avoid a copy on write.
-        value?.bytes = []
-        stream.add(StreamValue.Entry(id: id, fields: arguments[2...]))
-        value?.replace(with: .stream(stream))
-        return id
     }
 
     private static let exhausted = CommandFailure(
@@ -188,30 +190,43 @@ extension AtomicCommand {
         return id
     }
 
-    /// Applies the MAXLEN or MINID option at `index` and advances `index` past it. Returns
-    /// the number of entries removed, or nil if there is no such option.
-    private static func trim(
-        _ stream: inout StreamValue, _ arguments: CommandArguments, _ index: inout Int
-    ) throws(CommandFailure) -> Int? {
-        let option = try arguments.option(index)
-        guard option == "MAXLEN" || option == "MINID" else { return nil }
-        index += 1
-        let modifier = try arguments.option(index)
-        let isApproximate = modifier == "~"
-        if isApproximate || modifier == "=" { index += 1 }
-        let surplus: Int
-        if option == "MAXLEN" {
-            let maxLength = try arguments.count(index)
+    /// The MAXLEN or MINID option of XADD and XTRIM.
+    private struct Trimming {
+        private var maxLength = Int.max
+        private var minID: StreamID?
+        /// The maximum number of entries to remove.
+        private let limit: Int
+
+        /// Parses the option at `index` and advances `index` past it. Returns nil if there is none.
+        init?(_ arguments: CommandArguments, at index: inout Int) throws(CommandFailure) {
+            let option = try arguments.option(index)
+            guard option == "MAXLEN" || option == "MINID" else { return nil }
+            index += 1
+            let modifier = try arguments.option(index)
+            if modifier == "~" || modifier == "=" { index += 1 }
+            if option == "MAXLEN" {
+                maxLength = try arguments.count(index)
+            } else {
+                minID = try entryID(arguments[index])
+            }
             guard maxLength >= 0 else {
                 throw CommandFailure(text: "ERR The MAXLEN argument must be >= 0.")
             }
-            surplus = max(0, stream.count - maxLength)
-        } else {
-            surplus = try stream.count(below: try entryID(arguments[index]))
+            index += 1
+            limit = try trimLimit(arguments, &index, isApproximate: modifier == "~")
         }
-        index += 1
-        let limit = try trimLimit(arguments, &index, isApproximate: isApproximate)
-        return stream.trim(to: stream.count - min(surplus, limit))
+
+        /// Returns the number of entries to keep, once any new entry has been added.
+        func length(of stream: StreamValue, adding new: StreamID? = nil) throws(CommandFailure)
+            -> Int
+        {
+            let count = stream.count + (new == nil ? 0 : 1)
+            var surplus = max(0, count - maxLength)
+            if let minID {
+                surplus = new.map { $0 < minID } == true ? count : try stream.count(below: minID)
+            }
+            return count - min(surplus, limit)
+        }
     }
 
     /// Parses the LIMIT option at `index`, if there is one, and advances `index` past it. Returns

@@ -17,7 +17,7 @@ extension TransactionContext {
             // entries added since.
             var ids = options.ids
             for (index, key) in options.keys.enumerated() {
-                let stream = try StreamValue(try transaction.stream(of: key))
+                let stream = try StreamValue(try transaction.parsed(key))
                 switch ids[index] {
                 case [UInt8(ascii: "$")]: ids[index] = stream.lastID.text
                 case [UInt8(ascii: "+")]:
@@ -29,7 +29,7 @@ extension TransactionContext {
             transaction.rewrittenCommand = Array(arguments.all.dropLast(ids.count)) + ids
             var replies: [CommandReply] = []
             for (key, name) in zip(options.keys, ids) {
-                let stream = try StreamValue(try transaction.stream(of: key))
+                let stream = try StreamValue(try transaction.parsed(key))
                 let found = try stream.entries(
                     after: try AtomicCommand.entryID(name), limit: options.limit)
                 if !found.isEmpty { replies += [.bytes(key), .array(found.map(\.reply))] }
@@ -103,7 +103,7 @@ extension TransactionContext {
         let now = transaction.context.now.milliseconds
         var replies: [CommandReply] = []
         for (key, name) in zip(options.keys, options.ids) {
-            var value = try transaction.stream(of: key)
+            var value = try transaction.parsed(key)
             var stream = try StreamValue(value)
             let position = try AtomicCommand.groupIndex(group, of: stream, arguments.name)
             guard name == [UInt8(ascii: ">")] else {
@@ -193,7 +193,7 @@ extension TransactionContext {
     private static let manageGroup: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let (subcommand, key, name) = (try arguments.option(1), try arguments[2], try arguments[3])
-        var value = try transaction.stream(of: key)
+        var value = try transaction.parsed(key)
         let createsStream = try parseGroupOptions(of: subcommand, arguments)
         guard value != nil || createsStream else {
             throw CommandFailure(
@@ -249,7 +249,7 @@ extension TransactionContext {
     private static let describe: TransactionContext.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let subcommand = try arguments.option(1)
-        guard let value = try transaction.stream(of: try arguments[2]) else {
+        guard let value = try transaction.parsed(try arguments[2]) else {
             throw CommandFailure(text: "ERR no such key")
         }
         let stream = try StreamValue(value)

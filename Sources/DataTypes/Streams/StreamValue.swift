@@ -40,7 +40,14 @@ struct StreamID: Hashable, Comparable, Sendable {
 
     init(time: UInt64, sequence: UInt64) { (self.time, self.sequence) = (time, sequence) }
 
-    var text: [UInt8] { Array("\(time)-\(sequence)".utf8) }
+    var text: [UInt8] {
+        var text: [UInt8] = []
+        text.reserveCapacity(24)
+        text.append(decimal: time)
+        text.append(UInt8(ascii: "-"))
+        text.append(decimal: sequence)
+        return text
+    }
 
     /// The preceding ID, or nil for the lowest possible ID.
     var previous: StreamID? {
@@ -88,7 +95,7 @@ struct StreamValue: Hashable, Sendable {
             text = element.value ?? []
         }
 
-        var line: [UInt8] { CollectionTextCodec.encode([CollectionElement(id.text, text)]) }
+        var line: [UInt8] { CollectionTextCodec.line(CollectionElement(id.text, text)) }
 
         private var fields: [[UInt8]] { CollectionTextCodec.decode(text).map(\.name) }
 
@@ -105,7 +112,7 @@ struct StreamValue: Hashable, Sendable {
     /// The number of leading entries of the first chunk that were trimmed but are still stored in
     /// it.
     private(set) var trimmedInFirstChunk = 0
-    var loadedChunks = ChunkCache()
+    var loadedChunks = ChunkSource()
     /// The highest ID that the stream has ever had.
     var lastID = StreamID.lowest
     /// The number of entries that were trimmed or deleted.
@@ -124,34 +131,28 @@ struct StreamValue: Hashable, Sendable {
         guard value.contentType.unchunked == .stream else { throw .wrongType }
         if case .stream(let stream)? = value.parsed {
             self = stream
-            loadedChunks.known = value.availableChunks
+            loadedChunks.known = value.chunks
             return
         }
-        var text = value.bytes
-        if !text.isEmpty, text.last != CollectionTextCodec.lineFeed {
-            text.append(CollectionTextCodec.lineFeed)
-        }
+        let text = CollectionTextCodec.terminated(value.bytes)
         var start = 0
         var pendingChunks: [ChunkIndex<StreamID>] = []
         if value.contentType == .chunkedStream {
             pendingChunks = try parseChunkIndexes(text, &start)
-            loadedChunks.known = value.availableChunks
+            loadedChunks.known = value.chunks
         }
         while start < text.count, text[start] == UInt8(ascii: "@") {
             let end = CollectionTextCodec.end(ofFirst: 1, in: text, from: start)
             parseMetadata(text[start..<end])
             start = end
         }
-        guard pendingChunks.count <= groups.count else { throw Self.corrupt }
+        guard pendingChunks.count <= groups.count else { throw .corruptChunks }
         for (group, chunks) in pendingChunks.enumerated() {
             groups[group].pending.chunkIndex = chunks
         }
         lines = Array(text[start...])
         lastID = max(lastID, lastInlineID ?? lastID)
     }
-
-    private static let corrupt = CommandFailure(
-        text: "ERR the stream is corrupt: its chunk index is invalid")
 
     /// Parses the header line and the chunk indexes at the start of a chunked stream's record.
     /// Returns the indexes of the consumer groups.
@@ -163,11 +164,11 @@ struct StreamValue: Hashable, Sendable {
             .map { Int(Int64(decimal: Array($0)) ?? -1) }
         guard text.first == CollectionTextCodec.tab, numbers.count >= 2,
             numbers.allSatisfy({ (0..<Int.max).contains($0) })
-        else { throw Self.corrupt }
+        else { throw .corruptChunks }
         var indexes: [ChunkIndex<StreamID>] = []
         for count in [numbers[0]] + numbers[2...] {
             guard let index = ChunkIndex<StreamID>(text, from: &start, count: count) else {
-                throw Self.corrupt
+                throw .corruptChunks
             }
             indexes.append(index)
         }
@@ -200,21 +201,21 @@ struct StreamValue: Hashable, Sendable {
     /// its last entry, so that IDs are never reused.
     func store(in value: inout StoredValue?) {
         let isNew = value == nil && isEmpty && groups.isEmpty && lastID == .lowest
-        let type = hasChunks ? ContentType.chunkedStream : .stream
-        let chunks = value?.availableChunks ?? AvailableChunks()
-        value = isNew ? nil : StoredValue(.stream(self), type, expiry: value?.expiry)
-        value?.availableChunks = chunks
+        value.replace(with: isNew ? nil : .stream(self), hasChunks ? .chunkedStream : .stream)
     }
 
     /// The ID of the newest entry that is not in a chunk, or nil if there is no such entry.
     private var lastInlineID: StreamID? {
-        lines.isEmpty ? nil : Entry(lines[CollectionTextCodec.start(ofLast: 1, in: lines)...]).id
+        lines.isEmpty
+            ? nil : StreamID(startOf: lines[CollectionTextCodec.start(ofLast: 1, in: lines)...])
     }
 
     /// The chunk indexes of the entries and of each group's pending entries.
     var chunkIndexes: [ChunkIndex<StreamID>] { [chunkIndex] + groups.map(\.pending.chunkIndex) }
 
-    var hasChunks: Bool { chunkIndexes.contains { !$0.chunks.isEmpty } }
+    var hasChunks: Bool {
+        !chunkIndex.chunks.isEmpty || groups.contains { !$0.pending.chunkIndex.chunks.isEmpty }
+    }
 
     /// The metadata lines that precede the consumer groups.
     var header: [UInt8] {
@@ -259,12 +260,12 @@ struct StreamValue: Hashable, Sendable {
 
 /// Access to the entries of a stream. The older entries are in chunks, if there are any, and the
 /// newest are stored under the stream's own key. A method that needs a chunk that is not loaded
-/// throws a `CommandFailure` with `missingChunks`, and the command is retried after loading it.
+/// throws `CommandFailure.missingInput`, and the command is retried after loading it.
 extension StreamValue {
     /// The loaded chunks by name. Chunks are immutable, so the cache is ignored when streams are
     /// compared or hashed.
-    struct ChunkCache: Hashable, Sendable {
-        var known = AvailableChunks()
+    struct ChunkSource: Hashable, Sendable {
+        var known: ChunkCache?
 
         static func == (remaining: Self, right: Self) -> Bool { true }
 
@@ -362,6 +363,9 @@ extension StreamValue {
         return Self.line(of: id, in: text).map { Entry(text[$0]) }
     }
 
+    /// The most bytes of entries that one command reads, so that its reply fits into a frame.
+    static let maxRangeSize = 15 << 20
+
     /// Returns up to `limit` entries in an inclusive range of IDs, starting from the newest if
     /// `reversed`.
     func entries(
@@ -379,7 +383,7 @@ extension StreamValue {
         where found.count + expected < limit {
             bytes += part < lastPart ? chunkIndex.chunks[part].bytes : lines.count
             let text = text(of: part, &loadedChunks)
-            guard loadedChunks.missing.isEmpty else {
+            guard loadedChunks.isComplete else {
                 if part != (reversed ? parts.upperBound : parts.lowerBound) {
                     expected += size(of: part)
                 }
@@ -395,10 +399,10 @@ extension StreamValue {
             let entries = lines.split(separator: CollectionTextCodec.lineFeed).map { Entry($0) }
             found += reversed ? entries.reversed() : entries
         }
-        guard bytes <= ChunkedList.maxLoadSize else {
+        guard bytes <= Self.maxRangeSize else {
             throw CommandFailure(
                 text: "ERR the entries take \(bytes) bytes, the limit is"
-                    + " \(ChunkedList.maxLoadSize); request fewer with COUNT")
+                    + " \(Self.maxRangeSize); request fewer with COUNT")
         }
         try loadedChunks.requireLoaded()
         return found
@@ -441,7 +445,7 @@ extension StreamValue {
             chunks += 1
         }
         if chunks > 0 {
-            chunkIndex.removeFirst(chunks)
+            chunkIndex.removeChunks(0..<chunks)
             trimmedInFirstChunk = 0
         }
         if chunkIndex.chunks.isEmpty {
@@ -482,64 +486,49 @@ extension StreamValue {
     mutating func dropTrimmedEntries() {
         var loadedChunks = LoadedChunks(loadedChunks.known)
         let text = text(of: 0, &loadedChunks)
-        guard loadedChunks.missing.isEmpty else { return }
+        guard loadedChunks.isComplete else { return }
         chunkIndex.set(0, to: text)
         trimmedInFirstChunk = 0
     }
 
-    /// Moves the entries of a large stream into chunks. Returns the new chunks and the record that
-    /// lists them, or nil if the value can be stored unchanged.
+    /// Moves the older of `lines` into unstored chunks if they are too large for the root record.
     ///
     /// - Parameter size: The chunk size for lists, in bytes.
-    static func splitIntoChunks(
-        _ value: StoredValue, of key: Key, under version: Version, size: Int
-    ) -> ChunkedList.ChunkedWrite? {
-        guard var stream = try? StreamValue(value) else { return nil }
-        if stream.trimmedInFirstChunk > 0, stream.chunkIndex.isNew(0) {
-            stream.dropTrimmedEntries()
-        }
-        let isUnchunked = stream.chunkIndex.chunks.isEmpty
-        let bytes = stream.chunkIndex.bytes + stream.lines.count
+    mutating func splitIfLarge(size: Int) {
         // Each XADD rewrites the chunk index and the entries not yet moved to a chunk. Larger
         // chunks shrink the former but grow the latter, so the chunk size balances the two.
-        let targetSize = max(size / 4, ChunkedTable.targetChunkSize(of: bytes))
-        if stream.lines.count > (isUnchunked ? size * 5 / 2 : targetSize * 5 / 4) {
-            let start = CollectionTextCodec.start(ofAtLeast: targetSize / 4, in: stream.lines)
-            if start > 0 {
-                stream.chunkIndex.append(Array(stream.lines[..<start]))
-                stream.lines.removeSubrange(..<start)
-                stream.chunkIndex.split(to: targetSize)
-            }
-        }
-        for group in stream.groups.indices {
-            stream.groups[group].pending.splitIntoChunks(size: size)
-        }
-        guard stream.chunkIndexes.contains(where: \.hasNewChunks) else { return nil }
-        var new = ChunkedList.ChunkBuilder(of: key, version)
-        stream.chunkIndex.name { new.add($0, .chunk, origin: $1) }
-        // Grep does not search chunks of this type.
-        for group in stream.groups.indices {
-            stream.groups[group].pending.chunkIndex.name { new.add($0, .chunkByName, origin: $1) }
-        }
-        guard !new.hasFailed else { return nil }
-        return ChunkedList.ChunkedWrite(
-            value: StoredValue(stream.text, .chunkedStream, expiry: value.expiry), chunks: new.all)
+        let target = max(size / 4, ChunkedWrite.bestChunkSize(for: chunkIndex.bytes + lines.count))
+        let limit = chunkIndex.chunks.isEmpty ? ChunkedWrite.maxUnchunkedSize(size) : target * 5 / 4
+        guard lines.count > limit else { return }
+        let start = CollectionTextCodec.start(ofAtLeast: target / 4, in: lines)
+        guard start > 0 else { return }
+        chunkIndex.insertChunk(Array(lines[..<start]), at: chunkIndex.chunks.count)
+        lines.removeSubrange(..<start)
+        chunkIndex.split(chunkIndex.chunks.count - 1, to: target)
     }
-}
 
-extension LoadedChunks {
-    /// Throws if the command requested chunks that are not loaded.
-    func requireLoaded() throws(CommandFailure) {
-        guard missing.isEmpty else { throw CommandFailure(missingChunks: missing) }
+    /// Names the unstored chunks and returns the root record; nil if there are no new chunks.
+    func root(size: Int, adding write: inout ChunkedWrite) -> [UInt8]? {
+        var stream = self
+        if trimmedInFirstChunk > 0, chunkIndex.isNew(0) { stream.dropTrimmedEntries() }
+        stream.splitIfLarge(size: size)
+        for group in groups.indices { stream.groups[group].pending.splitIntoChunks(size: size) }
+        guard stream.chunkIndexes.contains(where: \.hasNewChunks) else { return nil }
+        stream.chunkIndex.name { write.add($0, .chunk, origin: $1) }
+        // Grep does not search chunks of this type.
+        for group in groups.indices {
+            stream.groups[group].pending.chunkIndex.name { write.add($0, .chunkByName, origin: $1) }
+        }
+        return stream.text
     }
 }
 
 extension StreamID: ChunkSortKey {
-    static var hasOrderedLines: Bool { true }
+    static let lowestBound = lowest.text
 
-    init(_ element: CollectionElement) { self.init(startOf: element.name[...]) }
+    init(line: Range<Int>, in text: [UInt8]) { self.init(startOf: text[line]) }
 
-    init(encoded: ArraySlice<UInt8>) { self = StreamID(encoded) ?? .lowest }
+    func isBelow(encoded: ArraySlice<UInt8>) -> Bool { self < StreamID(encoded) ?? .lowest }
 
     var encoded: [UInt8] { text }
 }

@@ -49,56 +49,12 @@ extension AtomicCommand {
             commands.append(command)
             index += 1 + Int(count)
         }
-        return applyAll(commands, to: &value, context).map { .array($0) } ?? .null
-    }
-
-    /// Applies commands to one value and returns their replies. If any of them needs chunks that
-    /// are not loaded, returns nil and leaves the original value, which lists them all.
-    ///
-    /// - Parameter proceeds: Can replace each reply, or abandon the batch by returning false.
-    static func applyAll(
-        _ commands: [AtomicCommand], to value: inout StoredValue?, _ context: Context,
-        proceeds: (inout CommandReply) -> Bool = { _ in true }
-    ) -> [CommandReply]? {
-        var collector = StoredValue.MissingChunkCollector(value)
-        var replies: [CommandReply] = []
         var context = context
-        while replies.count < commands.count {
-            // The representation is chosen again for each part, as the collection may have grown.
-            value?.prepare(forCommands: commands.count - replies.count)
-            let part = commands[replies.count...].prefix(256)
-            if let lengths = pushAll(part, to: &value, context) {
-                replies += lengths
-                continue
-            }
-            for command in part {
-                var reply = command.apply(inBatchTo: &value, context)
-                guard proceeds(&reply) else { return nil }
-                replies.append(reply)
-                collector.collect(from: &value)
+        return .array(
+            commands.map { command in
                 // Advance the time so that each command gets a different random seed.
-                context.microseconds += 1
-            }
-        }
-        return collector.rollBackIfNeeded(&value) ? nil : replies
-    }
-
-    /// Applies pushes to the same end of a chunked list as one push, because each push copies the
-    /// root record. Returns nil, without a change, for any other commands or if the push fails.
-    private static func pushAll(
-        _ commands: ArraySlice<AtomicCommand>, to value: inout StoredValue?, _ context: Context
-    ) -> [CommandReply]? {
-        guard value?.contentType == .chunkedList, let first = commands.first,
-            case .push? = first.definition?.elements,
-            commands.allSatisfy({ $0.name == first.name && $0.arguments.count > 1 })
-        else { return nil }
-        let elements = commands.flatMap { $0.arguments.dropFirst() }
-        let push = AtomicCommand([first.arguments[0]] + elements)
-        guard case .integer(let total) = push.apply(inBatchTo: &value, context) else { return nil }
-        var length = Int(total) - elements.count
-        return commands.map { command in
-            length += command.arguments.count - 1
-            return .count(length)
-        }
+                defer { context.microseconds += 1 }
+                return command.apply(to: &value, context)
+            })
     }
 }

@@ -29,7 +29,7 @@ package struct RunMeter: Sendable {
         self.maxGrowth = maxGrowth
         self.allowance = allowance
         start = clock?() ?? 0
-        maxNanoseconds = max(1, time.wholeMilliseconds) * 1_000_000
+        maxNanoseconds = time.wholeNanoseconds
     }
 
     package var time: Duration { .nanoseconds(nanoseconds) }
@@ -39,8 +39,15 @@ package struct RunMeter: Sendable {
 
     /// Counts work in steps of about one Lua instruction. Returns whether the run may continue.
     package mutating func spend(_ steps: Int) -> Bool {
+        guard exceeded == nil else { return false }
         nanoseconds = if let clock { clock() - start } else { nanoseconds + 25 * Int64(steps) }
         if nanoseconds > maxNanoseconds { exceed(.time) }
+        return exceeded == nil
+    }
+
+    /// Returns whether work that cannot be interrupted fits into the time that is left.
+    mutating func hasTime(for work: Duration) -> Bool {
+        if nanoseconds + work.wholeNanoseconds > maxNanoseconds { exceed(.time) }
         return exceeded == nil
     }
 

@@ -10,9 +10,6 @@ package struct Transaction: Hashable, Sendable {
         case script([UInt8], keys: [[UInt8]], arguments: [[UInt8]])
     }
 
-    /// Maximum number of keys that one transaction may access.
-    package static let maxKeys = 100_000
-
     package private(set) var body: Body
     /// The versions that WATCH returned. The transaction does not run if a key has changed since.
     package var watched: [Key: Version] = [:]

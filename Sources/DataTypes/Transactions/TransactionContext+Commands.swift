@@ -46,7 +46,7 @@ extension TransactionContext {
         }
         // Mark the keys as overwritten only after the command has succeeded for all of them.
         for index in stride(from: 1, to: arguments.count, by: 2) {
-            transaction.overwrittenKeys.insert(Key(try arguments[index]))
+            try transaction.markOverwritten(arguments[index])
         }
     }
 }
@@ -115,8 +115,6 @@ extension CommandDefinition {
     ) {
         (transaction, arguments) throws(CommandFailure) in
         let names = try transaction.visibleKeys(matching: try arguments[1], to: arguments.name)
-        // Prefetch the keys, because a script that lists keys usually deletes them next.
-        if names.count <= 1000 { try transaction.prepare(names) }
         return .array(names.map { .bytes(transaction.name(of: $0)) })
     }
 
@@ -243,13 +241,11 @@ extension CommandDefinition {
     /// Returns the handler of a command that counts how many of its keys exist.
     static func countKeys(deleting deletes: Bool) -> TransactionContext.Handler {
         { (transaction, arguments) throws(CommandFailure) in
-            try transaction.prepare(arguments.rest(1).map { Key($0) })
+            if arguments.count > 2 { try transaction.prepare(arguments.rest(1).map { Key($0) }) }
             var count = 0
-            for key in arguments.rest(1) {
-                if deletes { transaction.deletedKeys.insert(Key(key)) }
-                guard try transaction.stored(key) != nil else { continue }
+            for key in arguments.rest(1)
+            where try deletes ? transaction.delete(key) : transaction.stored(key) != nil {
                 count += 1
-                if deletes { try transaction.set(key, to: nil) }
             }
             return .count(count)
         }

@@ -19,6 +19,11 @@ public struct GrepvineKey: Hashable, Sendable, Codable {
 }
 
 extension Key {
+    /// Returns whether both keys have the same bytes.
+    public static func == (left: GrepvineKey, right: GrepvineKey) -> Bool {
+        unsafe left.bytes.span.bytes.hasSameBytes(as: right.bytes.span.bytes)
+    }
+
     /// Hashes all bytes in one call, which is faster than `Array`'s element-wise hashing.
     public func hash(into hasher: inout Hasher) {
         unsafe bytes.withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
@@ -28,7 +33,12 @@ extension Key {
 extension Key: Comparable {
     /// Orders keys lexicographically by their bytes.
     public static func < (left: GrepvineKey, right: GrepvineKey) -> Bool {
-        left.bytes.lexicographicallyPrecedes(right.bytes)
+        let (one, two) = unsafe (left.bytes.span.bytes, right.bytes.span.bytes)
+        var offset = 0
+        let limit = min(one.byteCount, two.byteCount)
+        while offset + 8 <= limit, one.loadUInt64(offset) == two.loadUInt64(offset) { offset += 8 }
+        while offset < limit, one[offset] == two[offset] { offset += 1 }
+        return offset < limit ? one[offset] < two[offset] : one.byteCount < two.byteCount
     }
 }
 

@@ -34,8 +34,8 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable, Codable
     /// A `MetadataRecord`: node state that is persisted in the write-ahead log and never stored
     /// under a key.
     package static let metadataRecord = GrepvineContentType(rawValue: 14)
-    /// One chunk of a collection that is too large for a single value (`ChunkedList`,
-    /// `ChunkedTable`). It is stored under an `InternalKey`.
+    /// One chunk of a collection that is too large for a single value (`ChunkIndex`). It is stored
+    /// under an `InternalKey`.
     package static let chunk = GrepvineContentType(rawValue: 13)
     /// A chunk of a large sorted set's index by member name. Grep does not need it, because the
     /// same members are in the set's other chunks.
@@ -68,7 +68,7 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable, Codable
         rawValue >= Self.chunkedList.rawValue && rawValue <= Self.chunkedStream.rawValue
     }
 
-    /// Whether this is a chunked hash, set or sorted set (`ChunkedTable`).
+    /// Whether this is a chunked hash, set or sorted set (`TableValue`).
     package var isChunkedTable: Bool {
         self == .chunkedHash || self == .chunkedSet || self == .chunkedSortedSet
     }

@@ -122,6 +122,10 @@ extension PrometheusRenderer {
                 + "one on the same key.",
             metrics.transactionsGrouped)
         report.counter(
+            "transaction_long_runs_total",
+            "Runs of scripts, transactions and multi-key commands on the worker thread.",
+            metrics.longTransactionRuns)
+        report.counter(
             "versions_reused_total",
             "Records this node rejected because it stores a different value under the same key "
                 + "and version (write timestamp). Anything above 0 indicates a bug.",

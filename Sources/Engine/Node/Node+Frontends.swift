@@ -50,6 +50,11 @@ extension Node {
         resumeDeferredReads()
     }
 
+    /// Returns this node's copy of a key or chunk, for a `TransactionTask`.
+    package mutating func localValue(of key: Key) -> StoredValue? {
+        replica.localValue(of: key, &context)
+    }
+
     /// Number of clients that are waiting in a blocking command such as BLPOP.
     package var blockedClients: Int { transactions.blockedCount }
 

@@ -188,6 +188,8 @@ package struct Node: ~Copyable {
         case .searched(let report): greps.onSearched(report, &context, &replica)
         case .matched(let reports): journalService.record(reports, &context, replica)
         case .indexed(let report): indexer.onIndexed(report, &context, &replica)
+        case .executed(let execution, let id):
+            transactions.finishLongRun(execution, of: id, &context, &replica)
         case .compressed(let result): replica.compress(after: result, &context)
         case .credentials(let result):
             if let change = access.handle(result, &context) { propose(change) }
@@ -304,6 +306,7 @@ package struct Node: ~Copyable {
         case .localCopyConfirmed(let queue):
             atomicCommands.proposer.confirmLocalCopy(of: queue, &context, &replica)
         case .roundDue(let queue): startRound(of: queue)
+        case .stepDue(let id): transactions.takeNextStep(id, &context, &replica)
         case .probeDue(let id): transactions.resumeTransaction(id, &context, &replica)
         case .roundAccepted(let queue):
             atomicCommands.proposer.finishAcceptedRound(of: queue, &context, &replica)
@@ -489,7 +492,7 @@ extension Node {
         promiseResolver.tick(atomicCommands.proposer, &context, &replica)
         orphanChunks.tick(&context, &replica)
         replica.replyCache.expire(now: context.now.instant)
-        transactions.updateBlockedKeys(&replica)
+        transactions.tick(&context, &replica)
         journalService.tick(&context, &replica)
         feeds.tick(&context)
         distributeChanges()
@@ -514,6 +517,7 @@ extension Node {
         case .read(let id): reads.handleTimer(id, &context, &replica)
         case .writeRetry(let id): writes.handleResendTimer(id, &context, &replica)
         case .atomicCommandRetry(let key): atomicCommands.proposer.endBackoff(key)
+        case .intentReleases: transactions.continueReleases(&context, &replica)
         case .transactionRetry(let id): transactions.resumeTransaction(id, &context, &replica)
         case .pubSub(let number): pubSub.finish(number, &context)
         case .flush(let number): flushes.handleTimeout(number, &context, &replica)

@@ -1040,8 +1040,10 @@ extension RedisConnection {
         var retry: Request?
         if let (atomicCommand, key) = queue.pendingRead(number) {
             var value: StoredValue? = StoredValue(entry)
+            let chunks = ChunkCache()
+            value?.chunks = chunks
             _ = encoder.result(of: atomicCommand, on: &value)
-            if value?.missingChunks.isEmpty == false {
+            if !chunks.isComplete {
                 node.recordChunkedKey(key)
                 retry = .atomic(key, atomicCommand)
             }

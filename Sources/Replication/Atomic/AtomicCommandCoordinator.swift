@@ -130,7 +130,7 @@ package struct AtomicCommandCoordinator {
         _ response: Response, of requestID: UInt64, from peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        guard forwarded[requestID]?.proposer == peer else { return }
+        guard forwarded.proposer(of: requestID) == peer else { return }
         guard case .failure(let failure) = response, let pending = forwarded[requestID] else {
             return finish(requestID, response, &context)
         }

@@ -20,12 +20,12 @@ extension CollectionPageRequest {
     }
 
     /// Builds the reply on the proposer. As with any command, chunks that are not loaded yet are
-    /// listed in `value.missingChunks`; the reply is then discarded, and the round is evaluated
+    /// noted in the `ChunkCache`; the reply is then discarded, and the round is evaluated
     /// again with those chunks.
     ///
     /// - Parameter value: The value that the round read, before any of its commands changed it.
     fileprivate func reply(
-        from value: inout StoredValue?, version: Version, isPinned: ([UInt8]) -> Bool
+        from value: StoredValue?, version: Version, isPinned: ([UInt8]) -> Bool
     ) -> CommandReply {
         guard let current = value, current.contentType.isChunked else {
             return CollectionPage.staleRoot
@@ -40,17 +40,13 @@ extension CollectionPageRequest {
             root == nil
             ? layout.range(from: 0, maxBytes: maxBytes - source.bytes.count, minCount: 0)
             : layout.range(from: cursor, maxBytes: maxBytes, minCount: 1)
-        let unloaded = layout.chunkNames(in: range).filter { current.loadedChunks[$0] == nil }
-        guard unloaded.isEmpty else {
-            // The root may come from the client, so its chunk names are not trusted.
-            let referenced = Set(ChunkedList.names(in: current.bytes))
-            guard unloaded.allSatisfy({ referenced.contains($0) || isPinned($0) }) else {
-                return CollectionPage.staleRoot
-            }
-            value?.missingChunks = unloaded
-            return .null
-        }
-        guard var page = layout.page(range, chunk: { current.loadedChunks[$0] }) else {
+        // The root may come from the client, so its chunk names are not trusted.
+        let names = layout.chunkNames(in: range)
+        let referenced = Set(RootRecord.chunkNames(in: current.bytes))
+        guard names.allSatisfy({ referenced.contains($0) || isPinned($0) }),
+            names.compactMap({ current.chunks?.require($0) }).count == names.count,
+            var page = layout.page(range, chunk: { current.chunks?.require($0) })
+        else {
             return CollectionPage.staleRoot
         }
         if root == nil {
@@ -66,11 +62,11 @@ extension LocalReplica {
     /// Builds the proposer's reply to a page request. If it returns the current root and more pages
     /// follow, the root's chunks are pinned so that the client can read those pages.
     mutating func reply(
-        to read: CollectionPageRequest, on key: Key, from value: inout StoredValue?,
+        to read: CollectionPageRequest, on key: Key, from value: StoredValue?,
         _ version: Version,
         _ context: inout NodeContext
     ) -> CommandReply {
-        let reply = read.reply(from: &value, version: version) {
+        let reply = read.reply(from: value, version: version) {
             pinnedChunks.contains($0, of: key)
         }
         if let page = CollectionPage(reply), page.next != nil, let root = page.root {

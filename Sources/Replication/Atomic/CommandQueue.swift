@@ -103,6 +103,8 @@ package final class CommandQueue {
         let version: Version
         let before: StoredValue?
         var after: StoredValue?
+        /// The chunks to load before the commands run again. Until then, nothing else is valid.
+        var missingChunks: [[UInt8]] = []
         var hasChanged = false
         var isBelowFence = false
     }
@@ -218,17 +220,5 @@ extension WriteAdmission {
         }
         let isRemoval = !needsMeasuring || new?.dataSize ?? 0 <= old?.dataSize ?? 0
         self = isRemoval ? .removal : .ordinary
-    }
-
-    /// The admission of a transaction: a removal if its keys hold no more data than before.
-    init(changing old: [Key: StoredValue?], to changed: [Key: StoredValue?]) {
-        func size(_ key: Key, _ value: StoredValue?) -> Int {
-            guard let value else { return 0 }
-            return RecordLayout.headerSize + key.bytes.count + value.dataSize
-        }
-        let growth = changed.reduce(0) { sum, change in
-            sum + size(change.key, change.value) - size(change.key, old[change.key] ?? nil)
-        }
-        self = growth <= 0 ? .removal : .ordinary
     }
 }

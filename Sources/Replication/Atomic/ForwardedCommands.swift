@@ -63,6 +63,9 @@ struct ForwardedCommands {
         }
     }
 
+    /// Returns a command's proposer without copying the command.
+    func proposer(of id: UInt64) -> NodeID? { index.slot(of: id).flatMap { slots[$0]?.proposer } }
+
     mutating func insert(_ command: consuming ForwardedCommand, checkAt time: Instant) {
         let slot = index.insert(command.requestID)
         if slot == slots.count { slots.append(nil) }

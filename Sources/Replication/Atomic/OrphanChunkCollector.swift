@@ -63,7 +63,7 @@ private struct LocalCollection {
         if let view, view.contentType.isChunked, view.isLive(at: context.now.wall) {
             let root =
                 view.isStub ? replica.loadRecord(key, Partition(of: key), &context) : view.record
-            listed = Set(ChunkedList.names(in: root?.value ?? []))
+            listed = Set(RootRecord.chunkNames(in: root?.value ?? []))
         }
         let stored = replica.store.chunkNames(of: key)
         for name in stored.subtracting(listed).sorted(by: { $0.lexicographicallyPrecedes($1) }) {
@@ -183,7 +183,7 @@ extension OrphanChunkCollector {
         else { return }
         var listed: Set<[UInt8]> = []
         switch reply {
-        case .bytes(let text): listed = Set(ChunkedList.names(in: text))
+        case .bytes(let text): listed = Set(RootRecord.chunkNames(in: text))
         case .null: break
         default: return
         }

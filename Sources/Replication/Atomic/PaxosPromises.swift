@@ -34,8 +34,6 @@ package struct PaxosPromises: Sendable {
         var preemptedAfterTakeover: [Version] { preempted.suffix(15) + [ballot] }
     }
 
-    /// Limit on open promises, which bounds the table to a few tens of megabytes.
-    private static let maxPromises = 1 << 18
     /// Limit on the keys that `overdue` reports at once. Each of them costs a Paxos round.
     package static let maxOverdueKeys = 1024
     /// `overdue` leaves 100 ms between two scans for each multiple of this number of promises.
@@ -59,6 +57,9 @@ package struct PaxosPromises: Sendable {
     /// An upper bound on the bytes that `all` and the marks of recovered intents take in a
     /// checkpoint.
     package private(set) var checkpointBytes = 0
+
+    /// The limit on open promises, and on retries.
+    var maxCount = NodeLimits().maxPromises
 
     package init() {}
 
@@ -115,7 +116,7 @@ package struct PaxosPromises: Sendable {
 
     /// Notes that a proposer will prepare the key again. A further retry does not prolong this.
     package mutating func beginRetry(on hash: KeyHash, now: Instant) {
-        if retries[hash] == nil, retries.count < Self.maxPromises { retries[hash] = now }
+        if retries[hash] == nil, retries.count < maxCount { retries[hash] = now }
     }
 
     package mutating func endRetry(on hash: KeyHash) { if !retries.isEmpty { retries[hash] = nil } }
@@ -183,7 +184,7 @@ package struct PaxosPromises: Sendable {
             let held = slots[slot].ballot
             guard held < ballot else { return held == ballot }
             guard slots[slot].transaction == nil else { return false }
-        } else if count >= Self.maxPromises {
+        } else if count >= maxCount {
             return false
         }
         restore(ballot, key, hash, for: transaction, now: now)
@@ -208,6 +209,8 @@ package struct PaxosPromises: Sendable {
             + (transaction == nil && held == nil ? 0 : key.bytes.count + 5)
         checkpointBytes += promise.checkpointBytes - (held.map { slots[$0].checkpointBytes } ?? 0)
         let slot = held ?? index.insert(hash.bits)
+        // Moving more would stall the node. The reserved pages take no memory until they are used.
+        if slot == 1 << 14 { slots.reserveCapacity(maxCount) }
         if slot == slots.count { slots.append(promise) } else { slots[slot] = promise }
     }
 

@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineSearch
 import GrepvineStorage
 
 /// The chunk reads and writes of one Paxos round on a chunked collection
@@ -31,16 +32,11 @@ struct PaxosRoundChunkState {
 
 extension AtomicCommand {
     /// Applies one command of a round, which reads the chunks that it needs from the local store.
-    ///
-    /// - Parameter reader: The round's reader, which is created for the first chunked value.
     func apply(
         to value: inout StoredValue?, of key: Key, _ context: Context,
-        _ reader: inout LocalChunkReader?, _ store: borrowing RecordStore
+        _ store: borrowing RecordStore
     ) -> CommandReply {
-        guard value?.contentType.isChunked == true else { return apply(inBatchTo: &value, context) }
-        let chunks = reader ?? LocalChunkReader()
-        reader = chunks
-        value?.localChunks = chunks
+        guard let chunks = value?.chunks else { return apply(to: &value, context) }
         return chunks.reading { name in
             // A spilled chunk is left to `loadChunks`, which verifies it.
             guard let chunk = store.find(InternalKey.chunk(name, of: key)), !chunk.isTombstone,
@@ -48,30 +44,28 @@ extension AtomicCommand {
             else { return nil }
             return store.original(of: chunk).map { Array($0.value) }
         } during: {
-            apply(inBatchTo: &value, context)
+            apply(to: &value, context)
         }
     }
 }
 
 extension NodeContext {
-    /// Returns the records that store `value`: any new chunks, followed by the key's main record.
-    func records(of key: Key, _ value: StoredValue?, under ballot: Version) -> [Record] {
-        let split = split(value, of: key, under: ballot)
-        return (split?.chunks ?? []).map { Record($0, ballot) }
-            + [Record(key, split?.value ?? value, ballot)]
+    func split(_ value: StoredValue?, of key: Key, under ballot: Version) -> ChunkedWrite? {
+        value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: limits.chunkSize) }
     }
 
-    func split(_ value: StoredValue?, of key: Key, under ballot: Version)
-        -> ChunkedList.ChunkedWrite?
-    {
-        value.flatMap {
-            ChunkedList.splitIntoChunks($0, of: key, under: ballot, size: limits.chunkSize)
-        }
+    /// The context in which commands run now.
+    func commandContext(version: Version? = nil) -> AtomicCommand.Context {
+        var context = AtomicCommand.Context(
+            now: now.wall, maxValueSize: clusterMaxValueSize, version: version,
+            maxReplySize: limits.maxReplySize, rules: prefixRules, pathType: JSONQuery.self)
+        context.chunkSize = limits.chunkSize
+        return context
     }
 }
 
 extension Record {
-    init(_ chunk: ChunkedList.NewChunk, _ ballot: Version) {
+    init(_ chunk: ChunkedWrite.NewChunk, _ ballot: Version) {
         self.init(
             key: chunk.key, version: ballot, contentType: chunk.contentType, value: chunk.text)
     }
@@ -81,8 +75,8 @@ extension Record {
     func chunksDropped(from old: StoredValue?) -> [[UInt8]] {
         guard let old, old.contentType.isChunked else { return [] }
         return contentType.isChunked
-            ? ChunkedList.names(in: old.bytes, missingFrom: value)
-            : ChunkedList.names(in: old.bytes)
+            ? RootRecord.chunkNames(in: old.bytes, missingFrom: value)
+            : RootRecord.chunkNames(in: old.bytes)
     }
 }
 

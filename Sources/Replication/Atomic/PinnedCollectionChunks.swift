@@ -34,7 +34,7 @@ package struct PinnedCollectionChunks {
 
     /// Pins all chunks that the root record of a collection references.
     mutating func pin(chunksOf root: [UInt8], in collection: Key, now: Instant) {
-        for name in ChunkedList.names(in: root) {
+        for name in RootRecord.chunkNames(in: root) {
             expiries[InternalKey.chunk(name, of: collection)] = now + Self.duration
         }
     }

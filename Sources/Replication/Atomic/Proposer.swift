@@ -1,6 +1,5 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
-import GrepvineSearch
 package import GrepvineStorage
 import GrepvineTransport
 
@@ -195,8 +194,8 @@ package struct Proposer {
         _ replica: inout LocalReplica
     ) {
         let key = queue.key
-        if let missing = result.after?.missingChunks, !missing.isEmpty {
-            return loadChunks(missing, of: key, outcome, &context, &replica)
+        guard result.missingChunks.isEmpty else {
+            return loadChunks(result.missingChunks, of: key, outcome, &context, &replica)
         }
         if round.replies.count < round.batch.count {
             queue.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
@@ -339,8 +338,7 @@ package struct Proposer {
         if mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize {
             let result = evaluate(round, on: queue.key, stored, &context, &replica)
             let needsRewrite =
-                round.rewrites || result.isBelowFence
-                || result.after?.missingChunks.isEmpty == false
+                round.rewrites || result.isBelowFence || !result.missingChunks.isEmpty
             assignBallot(
                 to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, &context)
             // A short command such as SETRANGE can have a large result.
@@ -407,7 +405,8 @@ package struct Proposer {
     ) -> CommandQueue.Evaluation {
         var value: StoredValue?
         if case .value(let record) = outcome { value = StoredValue(record) }
-        if round.usesChunks { value?.loadedChunks = round.chunks.loaded }
+        let chunks = value?.contentType.isChunked == true ? ChunkCache(round.chunks.loaded) : nil
+        value?.chunks = chunks
         var result = CommandQueue.Evaluation(
             version: outcome.storedVersion, before: value,
             after: round.usesChunks && round.chunks.isEvicted ? nil : value)
@@ -415,6 +414,12 @@ package struct Proposer {
         result.hasChanged = apply(
             round, on: key, to: &result.after, result.version, &context, &replica)
         result.isBelowFence = result.version < round.fenceLimit
+        guard let chunks else { return result }
+        queues[key]?.chunkBytesLoaded = chunks.bytesRead
+        if !chunks.isComplete {
+            result.missingChunks = chunks.namesToLoad(of: value)
+            (result.after, result.hasChanged) = (value, false)
+        }
         return result
     }
 
@@ -424,26 +429,17 @@ package struct Proposer {
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Bool {
         let batch = round.batch
-        var commandContext = AtomicCommand.Context(
-            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version,
-            maxReplySize: context.limits.maxReplySize, rules: context.prefixRules,
-            pathType: JSONQuery.self
-        ).on(key)
+        var commandContext = context.commandContext(version: version).on(key)
         let before = value
-        var missingChunks = StoredValue.MissingChunkCollector(value)
-        var localChunks: LocalChunkReader?
-        value?.prepare(forCommands: batch.count)
         var replySize = 0
         // A round writes even if its changes cancel out, because only a write tells the replicas
         // that a forwarded command has run (rule C6).
         let mayCancelOut = batch.count > 1 && batch.contains(where: \.isForwarded)
-        let prepared = mayCancelOut ? value : nil
         var hasChanged = false
         var lastMutation: (index: Int, value: StoredValue?)?
         let end = batch.count > 1 ? context.slice.clock() + TimeSlice.length : Int64.max
         for queued in batch {
-            // Comparing with `prepared` first is cheap while both have the same representation.
-            if mayCancelOut, !hasChanged { hasChanged = value != prepared && value != before }
+            if mayCancelOut, !hasChanged { hasChanged = value != before }
             // The remaining commands run in a later round, after these replies have been sent.
             replySize += round.replies.last?.footprint ?? 0
             guard replySize < context.limits.maxUnencodedReplyBytes else { break }
@@ -452,10 +448,8 @@ package struct Proposer {
             if let read = CollectionPageRequest(command) {
                 // This collection read is concurrent with the other commands of the batch, so it
                 // may see the value from before any of them ran.
-                var source = before
                 round.replies.append(
-                    replica.reply(to: read, on: key, from: &source, version, &context))
-                missingChunks.collect(from: &source)
+                    replica.reply(to: read, on: key, from: before, version, &context))
                 continue
             }
             if let mutation = command.mutation {
@@ -476,11 +470,11 @@ package struct Proposer {
                     command.runScript(
                         on: key, value: &value, isDelete: &isDelete, commandContext, &context,
                         &replica))
+                value?.chunks = before?.chunks
             } else {
                 round.replies.append(
-                    command.apply(to: &value, of: key, commandContext, &localChunks, replica.store))
+                    command.apply(to: &value, of: key, commandContext, replica.store))
             }
-            missingChunks.collect(from: &value)
             // A new fence changes no value, and neither does a delete that replaces one (rule C7).
             if value == nil, let reply = round.replies.last,
                 command.isFill(replying: reply)
@@ -498,8 +492,6 @@ package struct Proposer {
             // The round's version becomes this command's ETag, so no other change may follow.
             break
         }
-        if let localChunks { queues[key]?.chunkBytesLoaded = localChunks.bytesRead }
-        guard !missingChunks.rollBackIfNeeded(&value) else { return false }
         // Encode the value once, for both the comparison and the write.
         value?.cacheEncoding()
         round.overwritten = lastMutation.map { $0.index + ($0.value == value ? 0 : 1) } ?? 0
@@ -556,7 +548,7 @@ package struct Proposer {
             // Another node deleted the chunk before it received the pin. Removing the pin makes the
             // reader restart. The missing chunk is data loss only if the current root lists it.
             if replica.pinnedChunks.unpin(name, of: collection), case .value(let root) = outcome,
-                !ChunkedList.names(in: root.value).contains(name)
+                !RootRecord.chunkNames(in: root.value).contains(name)
             {
                 queues[collection]?.versionWithMissingChunks = nil
             }

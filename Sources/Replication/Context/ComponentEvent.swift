@@ -69,6 +69,8 @@ package enum ComponentEvent {
     case roundDue(CommandQueue)
     /// A blocked command that has waited for a `TimeSlice` may look for data again.
     case probeDue(UInt64)
+    /// A long transaction that has waited for a `TimeSlice` may take its next step.
+    case stepDue(UInt64)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key is about to get a new version without a change of its value.

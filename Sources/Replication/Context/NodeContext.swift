@@ -327,7 +327,7 @@ extension NodeContext {
         if isSoleOwner { return true }
         if !time.isKnown {
             reply(.failure(Self.timeUnknown), to: id)
-        } else if time.skew.exceedsClockTolerance {
+        } else if time.skew.exceedsClockTolerance, topology?.members.count != 1 {
             reply(.failure(clockSkewFailure), to: id)
         } else {
             return true

@@ -26,6 +26,8 @@ package enum NodeEvent {
     case indexed(IndexBuildResult)
     /// The result of `NodeEffect.compress`.
     indirect case compressed(CompressionJob.Result)
+    /// The result of `NodeEffect.execute`, and the ID of its task.
+    indirect case executed(TransactionExecution, UInt64)
     /// The result of `NodeEffect.credentials`.
     case credentials(CredentialTask.Result)
     /// A client disconnected; its streams and waiting requests are dropped.
@@ -95,6 +97,12 @@ package enum NodeEffect {
     indirect case index(TrigramIndexTask)
     /// Run the job on another thread, and report the result as `NodeEvent.compressed`.
     indirect case compress(CompressionJob)
+    /// Performs a long run of a transaction on another thread. At most one is outstanding, and
+    /// `NodeEvent.executed` must follow even if it is cancelled.
+    indirect case execute(TransactionTask)
+    case cancelExecution
+    /// Frees a value of very many objects on another thread.
+    indirect case discard(any Sendable)
     /// Writes the node's identity and topology to the data directory, if there is one, before
     /// any output that depends on them is sent.
     indirect case persist(PersistedNodeState)

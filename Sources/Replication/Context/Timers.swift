@@ -46,6 +46,8 @@ package enum TimerEvent {
     case atomicCommandRetry(Key)
     /// Restarts a transaction.
     case transactionRetry(UInt64)
+    /// The next step of `IntentReleases`.
+    case intentReleases
     case flush(UInt64)
     case pubSub(UInt64)
     case pull(UInt64)

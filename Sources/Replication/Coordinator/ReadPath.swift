@@ -689,7 +689,7 @@ struct ReadHedging {
 extension ReadPath {
     /// How far the timestamp of a write that begins now can be behind this node's time: the largest
     /// offsets of both clocks.
-    private static let maxTimestampLag = VersionClock.tolerance * 2
+    static let maxTimestampLag = VersionClock.tolerance * 2
 
     /// Reads a key at QUORUM, and replies with the version that `Transaction.watched` expects.
     package mutating func watch(

@@ -1,5 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineGossip
+import GrepvineStorage
 package import GrepvineTransport
 
 /// Applies membership changes to the context.
@@ -107,8 +108,14 @@ extension NodeContext {
         _ = send(TopologyMessage(topology), nextID(), to: peer)
     }
 
-    /// Whether the cluster has shrunk to this node, and no other node holds a promise here, which a
-    /// sole owner's writes would bypass.
+    /// Makes a single node respect promises, so that a transaction can span several turns.
+    mutating func suspendSoleOwnership(_ replica: inout LocalReplica) {
+        isSoleOwner = false
+        if !replica.store.hasVersionHistory { replica.startHistory(after: clock.latest) }
+    }
+
+    /// Whether this node is the only member, and no key has a promise, which a sole owner's writes
+    /// would bypass.
     package func mayBecomeSoleOwner(_ replica: borrowing LocalReplica) -> Bool {
         guard !isSoleOwner, replica.promises.isEmpty else { return false }
         return topology?.members.map(\.id) == [id] && !peers.all.contains(where: \.isConnected)

@@ -93,6 +93,6 @@ extension Record {
     /// The keys of the chunks that this record lists, if it is the root of a large collection.
     var chunkKeys: [Key] {
         guard kind == .value, contentType.isChunked else { return [] }
-        return ChunkedList.names(in: value).map { InternalKey.chunk($0, of: key) }
+        return RootRecord.chunkNames(in: value).map { InternalKey.chunk($0, of: key) }
     }
 }

@@ -86,7 +86,7 @@ struct DeadElementSweep {
             execute(.removalOfTrimmedEntries, on: key, &context)
             return false
         case .chunkedHash:
-            let names = ChunkedList.names(in: root.bytes)
+            let names = RootRecord.chunkNames(in: root.bytes)
             candidate.cleanChunks.formIntersection(names)
             for name in names where budget > 0 && !candidate.cleanChunks.contains(name) {
                 guard let chunk = read(InternalKey.chunk(name, of: key), replica) else { continue }

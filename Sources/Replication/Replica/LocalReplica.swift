@@ -281,6 +281,7 @@ extension LocalReplica {
                 || store.segmentLog?.reserveCheckpointSpace(promiseBytes: bytes) != false
                 || promises.ballot(of: hash) != nil
         else { return false }
+        promises.maxCount = context.limits.maxPromises
         guard promises.grant(ballot, key, hash, for: transaction, now: context.now.instant) else {
             return false
         }

@@ -342,8 +342,10 @@ public struct NodeTimeouts: Sendable {
     /// the reader can resume from its cursor. From 1 second to 30 days. Default: 1 hour.
     public var journalRetention = Duration.seconds(3600)
     /// The CPU time after which a script or a MULTI block fails with nothing written. From 10 ms to
-    /// 60 seconds. Default: 500 ms.
-    public var script = Duration.milliseconds(500)
+    /// 60 seconds. Default: 5 seconds.
+    public var script = Duration.seconds(5)
+    /// The CPU time after which a script or a MULTI block starts again on a worker thread.
+    package var briefRun = Duration.milliseconds(10)
 
     /// Creates the default timeouts.
     public init() {}

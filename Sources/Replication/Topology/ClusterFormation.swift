@@ -278,6 +278,8 @@ extension ClusterFormation {
             context.topologyVerifiedAt = .start
         }
         if context.isSoleOwner { replica.partitions.endWaitForTime() }
+        // A restart has interrupted a transaction, whose locks must hold until it is resolved.
+        if isFirst, !replica.promises.isEmpty { context.isSoleOwner = false }
         context.gossip.removeSeeds(temporarySeeds)
         self = ClusterFormation(generator: generator)
         context.time.members = new.members.count { $0.state != .joining }

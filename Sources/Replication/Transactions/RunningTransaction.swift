@@ -4,10 +4,16 @@ import GrepvineDistCore
 /// The coordinator's state for a transaction in progress. The transaction
 /// reads its keys under intents, which are Paxos promises that cannot be preempted, and then writes
 /// all of its changes or none.
-package struct RunningTransaction {
+package struct RunningTransaction: Sendable {
     enum Stage {
         /// The keys are being read, and nothing has been written yet.
         case reading
+        /// A long transaction waits, without locks, for those before it to finish their runs.
+        case waitingForWorker
+        /// A long run is being performed on the worker thread.
+        case executing
+        /// A transaction without locks reads its keys again, to see that none has changed.
+        case validating
         /// The new chunks of large collections are being written.
         case storingChunks
         /// The owners are being asked for their free memory.
@@ -18,8 +24,6 @@ package struct RunningTransaction {
         case committing
         /// The keys are being written, after the commit record if one is needed.
         case writing
-        /// The transaction writes nothing, and its many intents are being released in steps.
-        case releasing
     }
 
     package let request: RequestID
@@ -40,17 +44,18 @@ package struct RunningTransaction {
     /// The versions read so far, in the form that WATCH compares.
     var versions: [Key: Version] = [:]
     var ballots: [Key: Version] = [:]
-    /// The memory that each value takes, including its chunks.
-    var sizes: [Key: Int] = [:]
+    /// The keys of `versions`, in the order in which their reads began. Chunks are left out.
+    var readKeys: [Key] = []
+    /// The sizes of the values that a blind transaction has not kept.
+    var skippedSizes: [Key: Int] = [:]
     var bytesRead = 0
     /// The most bytes that an earlier attempt has read.
     var earlierBytesRead = 0
-    /// The keys that later steps will read or release, and the records that they will write.
+    /// The keys that later steps will read, and the records that they will write.
     var unread: ArraySlice<Key> = []
     var unwritten: ArraySlice<Record> = []
     /// References to the parts of the commit record, if it has any.
     var commitParts: [Record] = []
-    var admission = WriteAdmission.ordinary
     var space = SpaceClaim()
     /// When the owners must have reported their free memory.
     var spaceDeadline = Instant.distantFuture
@@ -63,10 +68,13 @@ package struct RunningTransaction {
     /// The ID of the transaction's commit record, assigned when the transaction first takes Paxos
     /// ballots to lock its keys.
     var commit: CommitRecord.ID?
+    /// The bound for the keys that a transaction without locks has found absent (rule C9).
+    var removalBound = HybridTimestamp(rawValue: 0)
     /// When the attempt asked for its first intent.
     var lockedAt = Instant.start
-    /// The records that the transaction writes.
-    var records: [Record] = []
+    /// The result of the latest run, which stands if the keys that it assumed prove to be current.
+    var provisional: TransactionRunResult?
+    var writes = TransactionWrites()
     var chunks = TransactionChunkState()
     /// The version of the collection of which an earlier attempt found a chunk missing.
     var versionWithMissingChunks: Version?
@@ -76,8 +84,11 @@ package struct RunningTransaction {
     var messages: [(channel: [UInt8], payload: [UInt8])] = []
     var receivers = ReceiverCounts()
     /// Whether the keys are read without locking them (without intents). A blocking command such as
-    /// BLPOP first checks in this way whether it has anything to write.
+    /// BLPOP first checks in this way whether it has anything to write, and a transaction that only
+    /// reads needs no locks unless its keys keep changing.
     var isProbing: Bool
+    /// Whether the transaction runs on the worker thread.
+    var isLong = false
     /// Number of restarts, after conflicts or while blocked.
     var attempts = 0
     /// Number of restarts after conflicts since the transaction started or last blocked.
@@ -89,8 +100,6 @@ package struct RunningTransaction {
 
     /// The time of the runs that have asked for more keys.
     var discoveryTime = Duration.zero
-    /// The keys that those runs have asked for, if the transaction has paused between them.
-    var discoveredKeys: [Key] = []
 
     /// The number of declared keys plus the size of the arguments in KiB.
     var weight: Int { keys.count + size >> 10 }
@@ -103,28 +112,36 @@ package struct RunningTransaction {
         switch outcome {
         case .value(let record):
             let isNeeded = !isBlind || record.contentType.isChunked
+            if !isNeeded { skippedSizes[key] = record.value.count }
             (value, version) = (isNeeded ? StoredValue(record) : StoredValue([]), record.version)
-            sizes[key] = SpaceClaim.size(of: record)
-            bytesRead += record.value.count
+            if stage == .reading { bytesRead += record.value.count }
         case .tombstone(let last), .evicted(let last), .expired(let last): version = last
         case .absent, .failed: break
         }
-        if value == nil, InternalKey.contains(key.bytes) {
-            chunks.unavailable[key] = if case .evicted = outcome { true } else { false }
+        defer { outstanding -= 1 }
+        guard stage == .reading else {
+            if versions[key] != version.watched(hasValue: value != nil) {
+                failure = failure ?? Failure(.conflict, "a key has changed during the read")
+            }
+            return outstanding == 1
+        }
+        if InternalKey.contains(key.bytes) {
+            chunks.bytes += value?.sizeBound ?? 0
+            let wasEvicted = if case .evicted = outcome { true } else { false }
+            if value == nil { chunks.unavailable[key] = wasEvicted }
         }
         values[key] = .some(value)
         versions[key] = version.watched(hasValue: value != nil)
-        outstanding -= 1
-        return outstanding == 0
+        return outstanding == 1
     }
 
     /// Forgets what an attempt has read, before the next one starts.
     mutating func reset() {
         earlierBytesRead = max(earlierBytesRead, bytesRead)
         (stage, failure, bytesRead) = (.reading, nil, 0)
-        (values, versions, sizes) = ([:], [:], [:])
-        (unread, unwritten, records, followers) = ([], [], [], [])
-        chunks = TransactionChunkState()
+        (values, versions, skippedSizes, readKeys) = ([:], [:], [:], [])
+        (unread, unwritten, writes, followers) = ([], [], TransactionWrites(), [])
+        (chunks, provisional) = (TransactionChunkState(), nil)
         // The next attempt may abort because of WATCH, and must then publish nothing.
         messages = []
     }
@@ -132,14 +149,17 @@ package struct RunningTransaction {
     /// Whether the transaction may hold its intents for longer than replicas normally allow.
     var isLarge: Bool {
         let bytes = max(bytesRead, earlierBytesRead)
-        return max(weight, ballots.count + bytes >> 10, chunks.added.count * 16) > 256
+        return isLong || max(weight, ballots.count + bytes >> 10, writes.chunks.count * 16) > 256
     }
 
     /// Whether a commit record is stored, so that all records will be written whatever happens.
-    var isCommitted: Bool { stage == .writing && records.count > 1 }
+    var isCommitted: Bool { stage == .writing && writes.records.count > 1 }
 
     /// Whether the transaction has sent no write yet.
-    var canBeCancelled: Bool { stage == .reading || stage == .reserving }
+    var canBeCancelled: Bool { mayRunAgain || stage == .validating || stage == .reserving }
+
+    /// Whether the attempt has not had its last run.
+    var mayRunAgain: Bool { stage == .reading || stage == .waitingForWorker || stage == .executing }
 
     /// Whether this is a blocking command, such as BLPOP, that has found no data and is waiting.
     package var isBlocked: Bool {
@@ -152,13 +172,17 @@ extension RunningTransaction {
     /// size. Larger transactions proceed in several steps.
     static let maxStepKeys = 2048
     static let maxStepBytes = 8 << 20
+    /// The limits above which a transaction is long without a trial on the node's thread: its keys,
+    /// and the bytes of chunks and undeclared keys.
+    static let maxBriefKeys = 8 * maxStepKeys
+    static let maxBriefBytes = 1 << 20
 }
 
 extension ArraySlice {
     /// Removes and returns the elements of a transaction's next step: at least one, if any is left.
-    mutating func takeStep(size: (Element) -> Int) -> ArraySlice {
+    mutating func takeStep(keys: Int, size: (Element) -> Int) -> ArraySlice {
         var (length, bytes) = (0, 0)
-        for element in prefix(RunningTransaction.maxStepKeys) {
+        for element in prefix(keys) {
             bytes += size(element)
             if length > 0, bytes > RunningTransaction.maxStepBytes { break }
             length += 1
@@ -169,5 +193,7 @@ extension ArraySlice {
 }
 
 extension ArraySlice<Record> {
-    mutating func takeStep() -> ArraySlice { takeStep { $0.key.bytes.count + $0.value.count } }
+    mutating func takeStep(keys: Int = RunningTransaction.maxStepKeys) -> ArraySlice {
+        takeStep(keys: keys) { $0.key.bytes.count + $0.value.count }
+    }
 }

@@ -9,32 +9,18 @@ package protocol ScriptEngine: AnyObject {
     /// unchanged; one that returns an error reply does not.
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
-        in transaction: inout TransactionContext, assuming assume: ScriptAssumption
+        in transaction: inout TransactionContext
     ) -> CommandReply
 
     /// The error reply for a script that does not compile; nil if it does.
     func compileError(in script: [UInt8]) -> String?
 }
 
-/// Supplies provisional values for unread keys, so that one run finds all keys that a script needs.
-/// If it returns nil, the keys remain missing and the script's commands fail.
-package typealias ScriptAssumption = ([Key]) -> [StoredValue?]?
-
 /// Error replies about scripts that do not depend on the interpreter.
 package enum ScriptError {
     package static let noEngine =
         "ERR scripting is not enabled on this node: start it with --scripting on or, if it is"
         + " embedded, import GrepvineScripting and set configuration.node.scriptEngine = .lua"
-}
-
-extension LocalReplica {
-    /// Returns this replica's copies of chunks, or nil if a key is not a chunk or has no copy. A
-    /// chunk is never written twice, so a run that uses these copies need not be repeated.
-    mutating func localChunks(_ keys: [Key], _ context: inout NodeContext) -> [StoredValue?]? {
-        guard keys.allSatisfy({ InternalKey.parseChunk($0.bytes) != nil }) else { return nil }
-        let chunks = keys.map { localValue(of: $0, &context) }
-        return chunks.allSatisfy { $0 != nil } ? chunks : nil
-    }
 }
 
 extension AtomicCommand {
@@ -48,26 +34,28 @@ extension AtomicCommand {
     ) -> CommandReply {
         let declined = CommandReply.error("ERR the script needs a transaction", .needsTransaction)
         guard let engine = context.scriptEngine else { return declined }
-        var transaction = TransactionContext([key: value], commandContext)
+        var transaction = TransactionContext(key, value, commandContext)
         // Only a transaction may run for long, and can wait for memory.
         transaction.meter = RunMeter(
-            time: context.timeouts.script / 10, clock: context.configuration.cpuClock,
+            time: context.briefRunTime, clock: context.configuration.cpuClock,
             allowance: MemoryBudget.largeSize + size)
         var chunkBytes = 0
-        let reply = engine.run(
-            arguments[1], keys: [key.bytes], arguments: arguments[2...], in: &transaction
-        ) { keys in
+        let reply = transaction.reading { chunk in
+            guard InternalKey.contains(chunk.bytes) else { return nil }
             // A transaction keeps its locks for as long as it needs to read many chunks.
-            for key in keys { chunkBytes += replica.valueLength(of: key, Partition(of: key)) }
-            return chunkBytes > CommandQueue.largeRoundSize
-                ? nil : replica.localChunks(keys, &context)
+            chunkBytes += replica.valueLength(of: chunk, Partition(of: chunk))
+            guard chunkBytes <= CommandQueue.largeRoundSize else { return nil }
+            return replica.localValue(of: chunk, &context)
+        } during: {
+            engine.run(arguments[1], keys: [key.bytes], arguments: arguments[2...], in: &$0)
         }
         _ = transaction.keep(reply)
-        guard transaction.missingInput == nil, transaction.messages.isEmpty,
+        guard !transaction.isIncomplete, transaction.messages.isEmpty,
+            transaction.assumedKeys.isEmpty,
             transaction.meter.exceeded == nil
         else { return declined }
-        value = transaction.values[key] ?? nil
-        isDelete = transaction.deletedKeys.contains(key)
+        value = transaction.entries[0].value
+        isDelete = transaction.entries[0].effects.contains(.deleted)
         return reply
     }
 }

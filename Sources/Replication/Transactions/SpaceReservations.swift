@@ -1,4 +1,3 @@
-import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
@@ -89,34 +88,20 @@ struct SpaceClaim {
 
     init() {}
 
-    /// Creates the claim for writing `records` over values of the given sizes.
-    init(
-        _ records: [Record], replacing sizes: [Key: Int], _ admission: WriteAdmission,
-        _ context: borrowing NodeContext
-    ) {
-        var (keyBytes, chunkBytes) = (0, 0)
-        for record in records {
-            let bytes = Self.recordOverhead + record.key.bytes.count + record.value.count
-            if record.contentType.isChunk { chunkBytes += bytes } else { keyBytes += bytes }
-        }
+    init(_ writes: TransactionWrites, _ context: borrowing NodeContext) {
         // Everything but the chunks is written twice, because the commit record holds a copy.
-        if admission != .removal || keyBytes > Self.maxSmallRemoval {
-            logBytes = 2 * keyBytes + chunkBytes
+        if writes.admission != .removal || writes.recordBytes > Self.maxSmallRemoval {
+            logBytes = 2 * writes.recordBytes + writes.chunkBytes
         }
-        for record in records where !record.contentType.isChunk {
-            let partition = Partition(of: record.key)
+        for (partition, bytes) in writes.growth {
             let owners = context.topology?.owners(of: partition) ?? []
             let rule = context.quorumRule(of: partition)
             if !ownerSets.contains(where: { $0 == (owners, rule) }) {
                 ownerSets.append((owners, rule))
             }
-            let bytes = Self.size(of: record) - (sizes[record.key] ?? 0)
             for owner in owners { growth[owner, default: 0] += bytes }
         }
     }
-
-    /// Approximate bytes that a record's header and index entry take.
-    private static let recordOverhead = 48
 
     /// The size up to which a removal relies on the disk reserve without asking the owners.
     private static let maxSmallRemoval = 128 << 10
@@ -125,13 +110,7 @@ struct SpaceClaim {
         ReplicaSpace(memory: max(0, growth[owner] ?? 0), log: logBytes)
     }
 
-    /// The memory that a value takes. Chunks count as part of their collection.
-    static func size(of record: Record) -> Int {
-        guard record.kind == .value, !record.contentType.isChunk else { return 0 }
-        let bytes =
-            record.contentType.isChunked ? StoredValue(record).dataSize : record.value.count
-        return recordOverhead + record.key.bytes.count + bytes
-    }
+    var isGrantedEverywhere: Bool { !granted.isEmpty && granted.count == growth.count }
 
     /// Whether enough owners of every key have the space.
     func isGranted(at level: Consistency) -> Bool {

@@ -11,7 +11,7 @@ package struct TrackedTransaction {
 
     init(_ run: RunningTransaction, succeeded: Bool) {
         (session, self.succeeded) = (run.request.session, succeeded)
-        writes = run.records.filter { !InternalKey.contains($0.key.bytes) }
+        writes = run.writes.records
         guard succeeded, run.transaction.tracking == .readsAndWrites else { return }
         for key in run.versions.keys.sorted() where !InternalKey.contains(key.bytes) {
             let value = run.values[key] ?? nil

@@ -40,6 +40,19 @@ extension Transaction {
         return CommandDefinition.named(command[0])?.traits.contains(.blind) == true
     }
 
+    /// Whether no command can write or publish, whatever the data.
+    var onlyReads: Bool {
+        func reads(_ command: [[UInt8]]) -> Bool {
+            guard let definition = CommandDefinition.named(command[0]) else { return false }
+            return !definition.isWrite && !definition.traits.contains(.publishes)
+        }
+        return switch body {
+        case .commands(let commands): commands.allSatisfy(reads)
+        case .command(let command): reads(command)
+        case .script: isReadOnly
+        }
+    }
+
     private static func keys(of command: [[UInt8]], in database: Int) -> [Key] {
         if let keys = scriptKeys(of: command) {
             return keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
@@ -67,58 +80,38 @@ extension Transaction {
 
     /// Executes the transaction and returns its reply. A command that fails leaves no changes and
     /// does not roll back the other commands.
-    ///
-    /// - Parameter guess: Supplies provisional values for keys that a script accesses but that have
-    ///   not been read. The script continues with them only to discover which other keys it needs.
-    func run(
-        in transactionContext: inout TransactionContext, engine: (any ScriptEngine)?,
-        guess: ScriptAssumption
-    ) -> CommandReply {
+    func run(in working: inout TransactionContext, engine: (any ScriptEngine)?) -> CommandReply {
         switch body {
         case .command(let command):
-            let reply = perform(command, in: &transactionContext, engine, guess)
-            return transactionContext.keep(reply)
+            let reply = perform(command, in: &working, engine)
+            return working.keep(reply)
         case .commands(let commands):
             var replies: [CommandReply] = []
-            while replies.count < commands.count {
-                let rest = commands[replies.count...]
-                let batch = Array(rest.prefix(while: TransactionContext.isSingleKeyCommand))
-                replies += transactionContext.perform(singleKeyCommands: batch)
-                guard let next = rest.dropFirst(batch.count).first,
-                    transactionContext.meter.beginCommand()
-                else { break }
-                let reply = perform(next, in: &transactionContext, engine, guess)
-                replies.append(transactionContext.keep(reply))
-                transactionContext.deferMissingChunks()
+            for command in commands {
+                guard working.meter.beginCommand() else { break }
+                let reply = perform(command, in: &working, engine)
+                replies.append(working.keep(reply))
             }
-            transactionContext.requestDeferredChunks()
             return .array(replies)
         case .script(let text, let keys, let arguments):
-            let reply = engine?.run(
-                text, keys: keys, arguments: arguments[...], in: &transactionContext,
-                assuming: guess)
-            return transactionContext.keep(reply ?? .error(ScriptError.noEngine))
+            let reply = engine?.run(text, keys: keys, arguments: arguments[...], in: &working)
+            return working.keep(reply ?? .error(ScriptError.noEngine))
         }
     }
 
     private func perform(
-        _ command: [[UInt8]], in transactionContext: inout TransactionContext,
-        _ engine: (any ScriptEngine)?,
-        _ assume: ScriptAssumption
+        _ command: [[UInt8]], in working: inout TransactionContext, _ engine: (any ScriptEngine)?
     ) -> CommandReply {
         if let database = Self.selectedDatabase(command) {
-            transactionContext.database = database
+            working.database = database
             return .ok
         }
-        guard let keys = Self.scriptKeys(of: command) else {
-            return transactionContext.perform(command)
-        }
-        guard !transactionContext.isIncomplete else { return .null }
-        transactionContext.isReadOnly = CommandDefinition.named(command[0])?.isWrite != true
+        guard let keys = Self.scriptKeys(of: command) else { return working.perform(command) }
+        guard !working.isIncomplete else { return .null }
+        working.isReadOnly = CommandDefinition.named(command[0])?.isWrite != true
         // The engine decides whether the script's writes are kept.
         return engine?.run(
-            command[1], keys: Array(keys), arguments: command[keys.endIndex...],
-            in: &transactionContext, assuming: assume)
+            command[1], keys: Array(keys), arguments: command[keys.endIndex...], in: &working)
             ?? .error(ScriptError.noEngine)
     }
 }

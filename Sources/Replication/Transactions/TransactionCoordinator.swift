@@ -9,6 +9,12 @@ package struct TransactionCoordinator {
     private var transactionQueue = TransactionQueue()
     private var spaceReservations = SpaceReservations()
     private var commitIDs = CommitIDPool()
+    private var releases = IntentReleases()
+    /// The transactions that need the worker thread. Only the first may hold locks.
+    private var longRuns: [UInt64] = []
+    /// The transaction whose run is on the worker thread, even if it was cancelled.
+    private var executing: UInt64?
+    private var nextProgressReport = Instant.start
 
     package init() {}
 
@@ -43,15 +49,23 @@ package struct TransactionCoordinator {
         let id = context.nextID()
         let keys = transaction.keys
         for key in keys { context.hotKeys.record(key) }
+        // A tracking client and WATCH rely on locks. A single node gains nothing without them.
+        let isOptimistic =
+            !context.isSoleOwner && transaction.tracking == .none && transaction.watched.isEmpty
+            && transaction.onlyReads
         transactions[id] = RunningTransaction(
             request: request, transaction: transaction, keys: keys,
             size: transaction.size, isBlind: transaction.isBlind,
             deadline: duration == .seconds(Int64.max)
                 ? .distantFuture : context.now.instant + duration,
-            isProbing: transaction.blockTimeout != nil)
+            isProbing: transaction.blockTimeout != nil || isOptimistic)
         transactions[id]?.hold(0, &context)
+        if keys.count > RunningTransaction.maxBriefKeys {
+            transactions[id]?.isLong = true
+            if context.isSoleOwner { context.suspendSoleOwnership(&replica) }
+        }
         // A single node completes each transaction before it starts the next.
-        if transaction.blockTimeout != nil || context.isSoleOwner {
+        if transactions[id]?.isProbing == true || context.isSoleOwner {
             read(keys, for: id, &context, &replica)
         } else {
             enqueue(id)
@@ -73,36 +87,44 @@ package struct TransactionCoordinator {
             guard !run.followsFailure || context.now.instant < run.deadline else {
                 return finishTransaction(id, .failure(.queueTimeout), &context, &replica)
             }
-            let steps = 1 + run.weight / RunningTransaction.maxStepKeys
-            transactions[id]?.deadline = context.now.instant + context.timeouts.operation * steps
+            transactions[id]?.renewDeadline(context)
         }
         refreshSpaceReports(&context)
         read(formGroup(ledBy: id, context, replica), for: id, &context, &replica)
     }
 
-    mutating func read(
+    /// Begins an attempt by reading its declared keys.
+    private mutating func read(
         _ keys: [Key], for id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard var run = transactions[id] else { return }
-        var missing = Set(keys).filter { run.values[$0] == nil }.sorted()
-        guard run.values.count + missing.count <= Transaction.maxKeys else {
-            let text =
-                "transaction accesses \(run.values.count + missing.count) keys, the limit"
-                + " is \(Transaction.maxKeys); nothing was written"
-            return finishTransaction(id, .failure(Failure(.tooLarge, text)), &context, &replica)
-        }
-        if !run.isBlind, run.followers.isEmpty, missing.count > 4 || replica.store.hasLargeRecords {
-            var bytes = run.bytesRead
-            for key in missing { bytes += replica.valueLength(of: key, Partition(of: key)) }
+        guard let run = transactions[id] else { return }
+        if !run.isBlind, run.followers.isEmpty, keys.count > 4 || replica.store.hasLargeRecords {
+            var bytes = 0
+            for key in keys { bytes += replica.valueLength(of: key, Partition(of: key)) }
             let isTooLarge = bytes > context.limits.maxTransactionReads
             guard !isTooLarge, bytes <= run.allowance(&context) else {
                 return stop(id, at: isTooLarge ? .reads : .allowance, &context, &replica)
             }
             run.hold(bytes, &context)
         }
-        missing = run.loadLocalChunks(among: missing, &context, &replica)
-        run.unread = missing[...]
-        transactions[id] = run
+        transactions[id]?.removalBound = HybridTimestamp(
+            context.now.wall + (.zero - ReadPath.maxTimestampLag))
+        read(more: keys.sorted(), for: id, &context, &replica)
+    }
+
+    /// Reads distinct keys that the attempt has not read yet.
+    private mutating func read(
+        more keys: [Key], for id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let count = (transactions[id]?.values.count ?? 0) + keys.count
+        guard count <= context.limits.maxTransactionKeys else {
+            let text =
+                "transaction accesses \(count) keys, the limit is"
+                + " \(context.limits.maxTransactionKeys) (client-memory); nothing was written"
+            return finishTransaction(id, .failure(Failure(.tooLarge, text)), &context, &replica)
+        }
+        transactions[id]?.beginReading(keys, &context, &replica)
         continueReading(id, &context, &replica)
     }
 
@@ -116,12 +138,18 @@ package struct TransactionCoordinator {
         guard var run = transactions.removeValue(forKey: id) else { return }
         guard !run.unread.isEmpty, run.failure == nil else {
             transactions[id] = run
-            return verifyIntents(of: run, id, &context, &replica)
+            guard run.stage == .validating else {
+                return verifyIntents(of: id, &context, &replica)
+            }
+            return conclude(id, run.failure, &context, &replica)
         }
         // The reads of a single node finish at once, and each further step would nest its calls.
         let isLocal = context.isSoleOwner
-        let keys = run.unread.takeStep { isLocal ? 0 : replica.expectedLength(of: $0, context) }
+        let keys = run.unread.takeStep(keys: context.stepKeys) {
+            isLocal ? 0 : replica.expectedLength(of: $0, context)
+        }
         run.outstanding = keys.count
+        if run.stage == .reading { run.readKeys += keys.filter { !InternalKey.contains($0.bytes) } }
         if !run.isProbing {
             context.takeLead(afterConflicts: run.conflicts)
             for key in keys where !InternalKey.contains(key.bytes) {
@@ -136,7 +164,8 @@ package struct TransactionCoordinator {
         transactions[id] = run
         reportProgress(of: run, &context)
         for key in keys {
-            let bound = run.transaction.watched[key]?.removalBound
+            let wasAbsent = run.stage == .validating && run.versions[key] == .zero
+            let bound = wasAbsent ? run.removalBound : run.transaction.watched[key]?.removalBound
             context.read(
                 key, under: run.ballots[key],
                 for: .transaction(id, run.commit, removalBound: bound), isRetry: run.conflicts > 0,
@@ -148,13 +177,11 @@ package struct TransactionCoordinator {
     /// the first intent before the last was granted, and will then have rewritten the key of the
     /// commit record. That key is read first, because not every transaction writes it.
     private mutating func verifyIntents(
-        of run: RunningTransaction, _ id: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        of id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let commit = run.commit, run.ballots.count > 1, run.failure == nil,
-            !context.isSoleOwner,
-            context.now.instant - run.lockedAt > context.timeouts.promise * 3 / 4
-        else { return evaluate(id, &context, &replica) }
+        guard let commit = transactions[id]?.commitToVerify(context) else {
+            return evaluate(id, &context, &replica)
+        }
         context.read(
             commit.key, under: nil, for: .transaction(id, commit, removalBound: nil),
             until: context.operationDeadline)
@@ -162,10 +189,7 @@ package struct TransactionCoordinator {
 
     /// Keeps the replicas from recovering a large transaction while it performs its next step.
     private func reportProgress(of run: RunningTransaction, _ context: inout NodeContext) {
-        guard run.isLarge, let commit = run.commit, !context.isSoleOwner else { return }
-        for member in context.topology?.members ?? [] {
-            _ = context.send(TransactionProgressMessage(commit), 0, to: member.id)
-        }
+        if run.isLarge, let commit = run.commit { context.reportProgress(of: commit) }
     }
 
     /// Handles the outcome of reading one of the transaction's keys.
@@ -185,97 +209,133 @@ package struct TransactionCoordinator {
         }
         // Mutate in place: copying thousands of values once per key would take seconds.
         guard transactions[id]?.recordRead(key, outcome) == true else { return }
-        continueReading(id, &context, &replica)
+        takeNextStep(id, &context, &replica)
     }
 
-    /// Executes the transaction once all reads have finished. Depending on the result, it then
-    /// reads more keys, blocks, replies or commits.
+    /// Continues after the reads or writes of a step. A large transaction lets other work go first.
+    package mutating func takeNextStep(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let stage = transactions[id]?.stage else { return }
+        if transactions[id]?.isLong == true, context.slice.isOver {
+            return context.postpone(.stepDue(id))
+        }
+        guard stage != .reading, stage != .validating else {
+            return continueReading(id, &context, &replica)
+        }
+        continueWriting(id, &context, &replica)
+    }
+
+    /// Executes the transaction once all reads have finished.
     mutating func evaluate(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard var run = transactions[id] else { return }
-        if let failure = run.failure { return conclude(id, failure, &context, &replica) }
+        if let failure = transactions[id]?.checkChunks() {
+            return conclude(id, failure, &context, &replica)
+        }
+        guard let execution = executeBriefly(id, &context, &replica) else { return }
+        handle(execution, of: id, &context, &replica)
+    }
+
+    /// Returns the result of a run on the node's thread; nil if the transaction ends or is long.
+    private mutating func executeBriefly(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> TransactionExecution? {
+        guard let run = transactions[id] else { return nil }
         let isUnchanged = run.transaction.watched.allSatisfy {
             run.versions[$0.key]?.isUnchanged(since: $0.value) == true
         }
         guard isUnchanged else {
-            return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
+            finishTransaction(id, .atomic(.null, .zero), &context, &replica)
+            return nil
         }
-        let values: [Key: StoredValue?]
-        do throws(Failure) {
-            values = try run.completeValues()
-        } catch {
-            transactions[id] = run
-            return conclude(id, error, &context, &replica)
+        if !run.isLong, run.chunks.bytes <= RunningTransaction.maxBriefBytes,
+            run.discoveryTime <= context.briefRunTime
+        {
+            let execution = execute(id, run, on: run.completeValues, &context, &replica)
+            if execution.meter.exceeded != .time { return execution }
         }
-        let execution = execute(run, on: values, &context, &replica)
-        let (assumed, meter) = (execution.assumedKeys, execution.result.meter)
-        if !execution.isFinal, !run.followers.isEmpty {
-            dissolveGroup(ledBy: id)
-            (run.followers, run.runsAlone) = ([], true)
+        beginLongRun(id, &context, &replica)
+        return nil
+    }
+
+    private func execute(
+        _ id: UInt64, _ run: RunningTransaction, on values: [Key: StoredValue?],
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> TransactionExecution {
+        TransactionTask(id, run, on: values, isBrief: true, &context)
+            .execute(context.scriptEngine, clock: context.configuration.cpuClock) {
+                replica.localValue(of: $0, &context)
+            }
+    }
+
+    /// Continues after a run. Depending on the result, the transaction reads more keys, blocks,
+    /// replies or commits.
+    private mutating func handle(
+        _ execution: TransactionExecution, of id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        if !execution.isFinal { dissolveGroup(ledBy: id) }
+        if let old = transactions[id]?.provisional, transactions[id]?.isLong == true {
+            context.effects.append(.discard(old))
         }
+        transactions[id]?.provisional = execution.provisional
         // A script may have looped only because this node has no copy of a key.
-        if let limit = meter.exceeded,
-            limit != .time || assumed.allSatisfy({ context.isOwner(of: Partition(of: $0)) })
+        if let limit = execution.meter.exceeded,
+            limit != .time || execution.assumedPartitions.allSatisfy({ context.isOwner(of: $0) })
         {
             return stop(id, at: limit, &context, &replica)
         }
-        if !assumed.isEmpty, execution.result.missingInput == nil {
-            return rerun(id, with: assumed, after: meter.time, &context, &replica)
-        }
-        (run.reply, run.messages) = (execution.reply, execution.result.messages)
-        run.bytesRead += execution.chunkBytes
-        run.hold(run.bytesKept + meter.bytes, &context)
-        transactions[id]?.messages = run.messages
-        switch execution.result.missingInput {
-        case .keys(let keys):
-            return rerun(id, with: keys + assumed, after: meter.time, &context, &replica)
-        case .listing(let selection):
+        if let selection = execution.neededListing, let request = transactions[id]?.request {
             cancel(id, &context, &replica)
-            return context.effects.append(.listKeys(selection, run.request))
-        case nil: if startCountingReceivers(for: id, &context) { return }
+            return context.effects.append(.listKeys(selection, request))
         }
-        let isUnmodified = execution.result.isUnmodified && run.chunks.unavailable.isEmpty
-        var changed: [Key: StoredValue?] =
-            isUnmodified ? [:] : execution.changes(from: run.values, run.versions)
+        guard execution.isComplete else {
+            return rerun(
+                id, with: execution.neededKeys, after: execution.meter.time, &context, &replica)
+        }
+        transactions[id]?.record(execution, &context)
+        if startCountingReceivers(for: id, &context) { return }
+        guard var run = transactions.removeValue(forKey: id) else { return }
+        var changes = execution.changes
         if !run.followers.isEmpty {
-            executeFollowers(of: &run, after: execution, &changed, &context, &replica)
-            transactions[id]?.followers = run.followers
+            executeFollowers(of: &run, after: execution, &changes, &context, &replica)
         }
-        guard !changed.isEmpty else {
-            if run.transaction.blockTimeout != nil, run.reply == .null {
-                transactions[id]?.transaction.rewrite(execution.result.rewrittenCommand)
-                return block(id, &context, &replica)
-            }
-            // Followers, messages and tracking rely on finishing while the keys are locked.
-            if run.ballots.count > RunningTransaction.maxStepKeys, !context.isSoleOwner,
-                run.followers.isEmpty, run.messages.isEmpty, run.transaction.tracking == .none,
-                run.transaction.blockTimeout == nil, context.slice.isOver
-            {
-                run.stage = .releasing
-                transactions[id] = run
-                return context.schedule(.transactionRetry(id), after: .milliseconds(1))
-            }
-            return finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
-        }
-        guard !run.isProbing else {
-            run.isProbing = false
-            run.reset()
-            transactions[id] = run
-            return context.isSoleOwner
-                ? read(run.keys, for: id, &context, &replica) : enqueue(id)
-        }
-        run.admission = WriteAdmission(changing: run.values, to: changed)
-        run.records = changed.sorted { $0.key < $1.key }.flatMap { key, value in
-            run.ballots[key].map { context.records(of: key, value, under: $0) } ?? []
-        }
-        run.findDroppedChunks()
-        if run.transaction.tracking != .none {
-            context.events.append(
-                .trackedWritesBegan(run.records.map(\.key), session: run.request.session))
+        let hasChanges = !changes.isEmpty || execution.writes != nil
+        if hasChanges, !run.isProbing {
+            run.writes =
+                execution.writes
+                ?? TransactionWrites(changes, of: run, chunkSize: context.limits.chunkSize)
         }
         transactions[id] = run
+        guard hasChanges else {
+            if run.transaction.blockTimeout != nil {
+                transactions[id]?.transaction.rewrite(execution.rewrittenCommand)
+            } else if run.isProbing, run.readKeys.count > 1 {
+                transactions[id]?.stage = .validating
+                transactions[id]?.unread = run.readKeys[...]
+                return continueReading(id, &context, &replica)
+            }
+            return conclude(id, nil, &context, &replica)
+        }
+        guard !run.isProbing else { return beginLocking(id, &context, &replica) }
+        if run.transaction.tracking != .none {
+            context.events.append(
+                .trackedWritesBegan(run.writes.records.map(\.key), session: run.request.session))
+        }
         beginWriting(id, &context, &replica)
+    }
+
+    /// Starts a transaction again with locks, after it has read without them.
+    private mutating func beginLocking(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        // It may now have to wait for a transaction that waits for the worker.
+        longRuns.removeAll { $0 == id }
+        transactions[id]?.isProbing = false
+        transactions[id]?.reset()
+        guard context.isSoleOwner, let keys = transactions[id]?.keys else { return enqueue(id) }
+        read(keys, for: id, &context, &replica)
     }
 
     /// Ends an attempt that wrote all of its records or, with a failure, none of them.
@@ -284,7 +344,7 @@ package struct TransactionCoordinator {
         _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        deleteObsoleteChunks(of: id, isCommitted: failure == nil, &context, replica)
+        deleteObsoleteChunks(of: run, isCommitted: failure == nil, &context, replica)
         if let failure {
             if failure.code == .conflict { return retryAfterConflict(id, &context, &replica) }
             dissolveGroup(ledBy: id)
@@ -293,7 +353,7 @@ package struct TransactionCoordinator {
                 ? pause(id, for: .zero, &context, &replica)
                 : finishTransaction(id, .failure(failure), &context, &replica)
         }
-        // The blocking command wrote only bookkeeping, such as a new consumer, and found no data.
+        // A blocking command that has found no data may have written a new consumer.
         if run.transaction.blockTimeout != nil, run.reply == .null {
             return block(id, &context, &replica)
         }
@@ -307,13 +367,7 @@ package struct TransactionCoordinator {
         _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        // If the replicas reject the write of a single-key transaction, its intent remains.
-        let hasWritten = run.isCommitted || run.stage == .writing && run.failure == nil
-        let written = hasWritten ? Set(run.records.map(\.key)) : []
-        for key in run.ballots.keys.sorted() where !written.contains(key) {
-            replica.releaseEverywhere(run.ballots[key], on: key, willRetry: willRetry, &context)
-        }
-        if let commit = run.commit { commitIDs.release(commit.index) }
+        releases.begin(run, willRetry: willRetry, &commitIDs, &context, &replica)
         context.deleteCommitRecords(run.commitParts.map(\.key))
         spaceReservations.release(run.space)
         transactions[id]?.commitParts = []
@@ -322,22 +376,10 @@ package struct TransactionCoordinator {
         transactions[id]?.commit = nil
     }
 
-    /// Releases the next intents of a transaction that writes nothing, and replies after the last.
-    private mutating func continueReleasing(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    package mutating func continueReleases(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard var run = transactions[id] else { return }
-        if run.unread.isEmpty { run.unread = ArraySlice(run.ballots.keys.sorted()) }
-        for key in run.unread.takeStep(size: { $0.bytes.count }) {
-            replica.releaseEverywhere(run.ballots[key], on: key, &context)
-        }
-        if run.unread.isEmpty {
-            transactions[id]?.ballots = [:]
-            return finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
-        }
-        transactions[id] = run
-        reportProgress(of: run, &context)
-        context.schedule(.transactionRetry(id), after: .milliseconds(1))
+        releases.advance(&commitIDs, &context, &replica)
     }
 
     /// Removes a transaction that has written nothing, without a reply.
@@ -345,6 +387,7 @@ package struct TransactionCoordinator {
     {
         releaseIntents(id, &context, &replica)
         if let run = transactions.removeValue(forKey: id) { context.budget.release(run.holder) }
+        if executing == id { context.effects.append(.cancelExecution) }
         transactionQueue.remove(id)
     }
 
@@ -358,6 +401,7 @@ package struct TransactionCoordinator {
     ) {
         if isResolved { releaseIntents(id, &context, &replica) }
         guard let run = transactions.removeValue(forKey: id) else { return }
+        if run.isLong { context.effects.append(.discard(run)) }
         spaceReservations.release(run.space)
         context.budget.release(run.holder)
         context.metrics.atomicCommands += 1
@@ -388,6 +432,14 @@ package struct TransactionCoordinator {
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         context.metrics.atomicCommandRetries += 1
+        // Writers could otherwise starve a transaction that only reads.
+        if let run = transactions[id], run.isProbing, run.transaction.blockTimeout == nil,
+            run.conflicts > 0 || run.isLong
+        {
+            transactions[id]?.conflicts = 0
+            transactions[id]?.discoveryTime = .zero
+            return beginLocking(id, &context, &replica)
+        }
         guard let run = transactions[id], context.now.instant < run.deadline else {
             // A blocking command has consumed nothing, so it ends like an ordinary timeout.
             if transactions[id]?.transaction.blockTimeout != nil {
@@ -425,12 +477,10 @@ package struct TransactionCoordinator {
     ) {
         guard let run = transactions[id] else { return }
         if run.stage == .reserving { return repeatSpaceQueries(of: id, &context, &replica) }
-        if run.stage == .releasing { return continueReleasing(id, &context, &replica) }
         guard run.pauseState != .none else { return }
         if run.isProbing, context.slice.isOver { return context.postpone(.probeDue(id)) }
         transactions[id]?.pauseState = .none
-        let keys = formGroup(ledBy: id, context, replica) + run.discoveredKeys
-        read(keys, for: id, &context, &replica)
+        read(formGroup(ledBy: id, context, replica), for: id, &context, &replica)
     }
 
     /// Cancels the transactions of a disconnected client. Transactions that have started to write
@@ -446,35 +496,110 @@ package struct TransactionCoordinator {
         }
     }
 
-    /// Removes the new chunks from the transaction's records and starts writing them. Returns false
-    /// if there are none.
-    private mutating func writeChunks(of id: UInt64, _ context: inout NodeContext) -> Bool {
-        let chunks = transactions[id]?.records.filter(\.contentType.isChunk) ?? []
-        guard !chunks.isEmpty else { return false }
-        transactions[id]?.records.removeAll(where: \.contentType.isChunk)
-        transactions[id]?.chunks.added = chunks.map(\.key)
-        transactions[id]?.unwritten = chunks[...]
-        writeStep(.storingChunks, of: id, &context)
-        return true
-    }
-
     /// Deletes the chunks that an attempt has made obsolete: those it dropped if it committed, and
     /// those it added if it wrote nothing.
-    private mutating func deleteObsoleteChunks(
-        of id: UInt64, isCommitted: Bool, _ context: inout NodeContext,
+    private func deleteObsoleteChunks(
+        of run: RunningTransaction, isCommitted: Bool, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
-        guard let chunks = transactions[id]?.chunks else { return }
-        transactions[id]?.chunks = TransactionChunkState()
         guard isCommitted else {
-            for (key, name) in chunks.added.compactMap({ InternalKey.parseChunk($0.bytes) }) {
+            for chunk in run.writes.chunks where !run.canBeCancelled {
+                guard let (key, name) = InternalKey.parseChunk(chunk.key.bytes) else { continue }
                 replica.deleteChunks([name], of: key, &context)
             }
             return
         }
-        for (key, names) in chunks.dropped.sorted(by: { $0.key < $1.key }) {
+        for (key, names) in run.writes.droppedChunks {
             replica.deleteChunks(names, of: key, &context)
         }
+    }
+}
+
+/// Runs that would hold up the node's other clients. They are performed on a worker thread, one at
+/// a time, while their keys stay locked.
+extension TransactionCoordinator {
+    private mutating func beginLongRun(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        transactions[id]?.isLong = true
+        dissolveGroup(ledBy: id)
+        guard !context.isSoleOwner else {
+            // The locks of a sole owner are not logged, so the transaction takes them again.
+            releaseIntents(id, &context, &replica)
+            context.suspendSoleOwnership(&replica)
+            return beginLocking(id, &context, &replica)
+        }
+        transactions[id]?.stage = .executing
+        if !longRuns.contains(id) { longRuns.append(id) }
+        advanceLongRuns(&context)
+        guard longRuns.first != id else {
+            if let run = transactions[id] { reportProgress(of: run, &context) }
+            return
+        }
+        releaseIntents(id, &context, &replica)
+        transactions[id]?.reset()
+        transactions[id]?.stage = .waitingForWorker
+    }
+
+    /// Lets the first transaction that still needs the worker read its keys, or starts its run.
+    private mutating func advanceLongRuns(_ context: inout NodeContext) {
+        longRuns.removeAll { transactions[$0].map { !$0.mayRunAgain || $0.isBlocked } ?? true }
+        guard executing == nil, let id = longRuns.first, let run = transactions[id] else { return }
+        if run.stage == .waitingForWorker {
+            transactions[id]?.stage = .reading
+            transactions[id]?.pauseState = .paused
+            transactions[id]?.renewDeadline(context)
+            context.schedule(.transactionRetry(id), after: .zero)
+        } else if run.stage == .executing {
+            executing = id
+            context.metrics.longTransactionRuns += 1
+            let task = TransactionTask(id, run, on: run.completeValues, isBrief: false, &context)
+            context.effects.append(.execute(task))
+        }
+    }
+
+    /// Handles the result of `NodeEffect.execute`.
+    package mutating func finishLongRun(
+        _ execution: TransactionExecution, of id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard executing == id else { return }
+        executing = nil
+        defer { advanceLongRuns(&context) }
+        guard transactions[id]?.stage == .executing else { return }
+        transactions[id]?.stage = .reading
+        // A conflict may still follow, and the time of the run does not count against its retries.
+        if transactions[id]?.transaction.blockTimeout == nil, transactions[id]?.conflicts == 0 {
+            transactions[id]?.deadline = context.operationDeadline + execution.meter.time
+        }
+        handle(execution, of: id, &context, &replica)
+    }
+
+    /// Reports the progress of long runs, and stops watching the keys on which no client is blocked
+    /// any more. Called every 100 ms.
+    package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        advanceLongRuns(&context)
+        if executing != nil, nextProgressReport <= context.now.instant,
+            let commit = longRuns.first.flatMap({ transactions[$0]?.commit })
+        {
+            nextProgressReport = context.now.instant + context.timeouts.retry
+            context.reportProgress(of: commit)
+        }
+        guard !replica.blockedKeys.isEmpty else { return }
+        replica.blockedKeys = transactions.values.reduce(into: []) { $0.formUnion($1.blockedKeys) }
+    }
+}
+
+extension NodeContext {
+    /// The CPU time for which a script or a block may run on the node's thread.
+    var briefRunTime: Duration { min(timeouts.briefRun, timeouts.script) }
+
+    /// The number of keys that a transaction reads or writes at a time. Other clients wait for a
+    /// step, so it grows only with the round trip that it has to fill.
+    var stepKeys: Int {
+        let most = RunningTransaction.maxStepKeys
+        guard !isSoleOwner else { return most }
+        return min(max(most / 4, Int(nearestRoundTrip.wholeMilliseconds) * 50), most)
     }
 }
 
@@ -513,6 +638,12 @@ extension NodeLimits {
 
     /// Maximum size in bytes of the values that a transaction reads.
     var maxTransactionReads: Int { max(2 * clientMemory, 4 * maxValueSize) }
+
+    /// Maximum number of keys of a transaction, each of which takes about 512 bytes.
+    package var maxTransactionKeys: Int { max(clientMemory, 64 << 20) / 512 }
+
+    /// Maximum number of open promises on a replica.
+    var maxPromises: Int { 2 * maxTransactionKeys }
 }
 
 extension RunningTransaction {
@@ -523,6 +654,26 @@ extension RunningTransaction {
 
     /// The size in bytes of the values that have been read and are kept.
     var bytesKept: Int { isBlind ? 0 : bytesRead }
+
+    /// The ID of the commit record that must be read before a run, if any; see `verifyIntents`.
+    func commitToVerify(_ context: borrowing NodeContext) -> CommitRecord.ID? {
+        let isSlow = context.now.instant - lockedAt > context.timeouts.promise * 3 / 4
+        return isSlow && ballots.count > 1 && failure == nil && !context.isSoleOwner ? commit : nil
+    }
+
+    /// Gives a transaction that has waited for others its whole time.
+    mutating func renewDeadline(_ context: borrowing NodeContext) {
+        guard transaction.blockTimeout == nil else { return }
+        deadline =
+            context.now.instant + context.timeouts.operation * (1 + weight / Self.maxStepKeys)
+    }
+
+    /// Keeps the result of a complete run.
+    mutating func record(_ execution: TransactionExecution, _ context: inout NodeContext) {
+        (reply, messages) = (execution.reply, execution.messages)
+        bytesRead += execution.chunkBytes
+        hold(bytesKept + execution.meter.bytes, &context)
+    }
 
     /// The limit for one run. A long block gets enough time for ordinary commands.
     func timeLimit(_ context: borrowing NodeContext) -> Duration {
@@ -588,79 +739,74 @@ extension TransactionCoordinator {
         _ replica: inout LocalReplica
     ) {
         transactions[id]?.discoveryTime += time
-        guard let run = transactions[id] else { return }
-        let limit = run.timeLimit(context)
-        guard run.discoveryTime < limit * 4 else { return stop(id, at: .time, &context, &replica) }
-        guard context.isSoleOwner, run.discoveryTime > limit / 4 else {
-            return read(keys, for: id, &context, &replica)
-        }
-        // The reads of a single node finish at once, so that all runs would be in one turn.
-        transactions[id]?.discoveredKeys = keys + Array(run.values.keys)
-        pause(id, for: .milliseconds(1), &context, &replica)
+        guard !keys.isEmpty, let total = transactions[id]?.discoveryTime,
+            let limit = transactions[id]?.timeLimit(context), total < limit * 4
+        else { return stop(id, at: .time, &context, &replica) }
+        read(more: keys, for: id, &context, &replica)
     }
 }
 
-/// The chunk reads and writes of one attempt of a transaction (docs/design/data-types.md). Chunks
+/// The chunk reads of one attempt of a transaction (docs/design/data-types.md). Chunks
 /// are immutable, so a transaction locks only their collection. New chunks are stored before the
 /// transaction commits, and dropped ones are deleted afterwards.
 struct TransactionChunkState {
     /// The keys of the chunks that a quorum does not have, and whether each was evicted.
     var unavailable: [Key: Bool] = [:]
-    /// The names of the chunks that the transaction's writes drop, by collection key.
-    var dropped: [Key: [[UInt8]]] = [:]
-    /// The keys of the new chunks, once their writes have begun.
-    var added: [Key] = []
+    /// The collections of which a chunk was evicted.
+    var evicted: [Key] = []
+    /// The total size of the chunks that have been read.
+    var bytes = 0
 }
 
 extension RunningTransaction {
-    /// Takes the chunks among `keys` from the local replica. Returns the keys that still have to be
-    /// read.
-    mutating func loadLocalChunks(
-        among keys: [Key], _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) -> [Key] {
-        var remaining: [Key] = []
+    /// Prepares to read more keys, and takes the chunks among them from the local replica.
+    fileprivate mutating func beginReading(
+        _ keys: [Key], _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        // Growing a large dictionary would stall the node.
+        let count = values.count + keys.count
+        values.reserveCapacity(count)
+        versions.reserveCapacity(count)
+        if !isProbing { ballots.reserveCapacity(count) }
+        unread = keys[...]
+        guard keys.last.map({ InternalKey.contains($0.bytes) }) == true else { return }
+        unread = []
         for key in keys {
             if InternalKey.contains(key.bytes), let chunk = replica.localValue(of: key, &context) {
                 values[key] = chunk
-                bytesRead += chunk.bytes.count
+                bytesRead += chunk.sizeBound
+                chunks.bytes += chunk.sizeBound
             } else {
-                remaining.append(key)
+                unread.append(key)
             }
         }
-        return remaining
     }
 
-    /// Returns the values to execute the transaction on: those read, without the collections of
-    /// which a chunk was evicted.
-    ///
-    /// - Throws: `conflict` if a chunk is missing, because a writer may have replaced it after its
-    ///   collection was read; `dataLoss` if an earlier attempt missed a chunk of the same version.
-    mutating func completeValues() throws(Failure) -> [Key: StoredValue?] {
-        var complete = values
+    /// Returns the failure of a read, or the reason why the chunks that were read are not usable:
+    /// `conflict` if one is missing, because a writer may have replaced it after its collection was
+    /// read, or `dataLoss` if an earlier attempt missed a chunk of the same version.
+    fileprivate mutating func checkChunks() -> Failure? {
+        guard failure == nil, !chunks.unavailable.isEmpty else { return failure }
         let unavailable = chunks.unavailable.sorted { $0.key < $1.key }
         for (chunk, wasEvicted) in unavailable.filter(\.value) + unavailable.filter({ !$0.value }) {
             guard let (key, name) = InternalKey.parseChunk(chunk.bytes),
-                let root = complete[key] ?? nil, ChunkedList.names(in: root.bytes).contains(name)
+                !chunks.evicted.contains(key),
+                let root = values[key] ?? nil, RootRecord.chunkNames(in: root.bytes).contains(name)
             else { continue }
             if wasEvicted {
-                complete[key] = .some(nil)
+                chunks.evicted.append(key)
                 continue
             }
-            guard versionWithMissingChunks != versions[key] else {
-                throw Failure.chunkLost(of: key)
-            }
+            guard versionWithMissingChunks != versions[key] else { return .chunkLost(of: key) }
             versionWithMissingChunks = versions[key]
-            throw Failure(.conflict, "a chunk was replaced during the read; nothing was written")
+            return Failure(.conflict, "a chunk was replaced during the read; nothing was written")
         }
-        return complete
+        return nil
     }
 
-    /// Notes the chunks that `records` drop from the values that were read.
-    mutating func findDroppedChunks() {
-        for record in records {
-            let names = record.chunksDropped(from: values[record.key] ?? nil)
-            if !names.isEmpty { chunks.dropped[record.key] = names }
-        }
+    /// The values to execute the transaction on: those read, without the evicted collections.
+    fileprivate var completeValues: [Key: StoredValue?] {
+        chunks.evicted.reduce(into: values) { $0[$1] = .some(nil) }
     }
 }
 
@@ -671,24 +817,24 @@ extension TransactionCoordinator {
     private mutating func beginWriting(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let records = transactions[id]?.records else { return }
-        let size = RecordStore.size(ofBatch: records)
-        guard size <= RecordStore.maxBatchSize else {
-            return conclude(
-                id, Self.tooLarge(size, limit: RecordStore.maxBatchSize), &context, &replica)
+        guard var writes = transactions[id]?.writes else { return }
+        guard writes.batchSize <= RecordStore.maxBatchSize else {
+            let failure = Self.tooLarge(writes.batchSize, limit: RecordStore.maxBatchSize)
+            return conclude(id, failure, &context, &replica)
         }
         // A value that is no longer than a compressed one can still take more memory.
-        if replica.store.isOvercommitted, records.contains(where: { $0.kind == .value }) {
-            transactions[id]?.admission = .ordinary
+        if replica.store.isOvercommitted, writes.records.contains(where: { $0.kind == .value }) {
+            writes.admission = .ordinary
+            transactions[id]?.writes.admission = .ordinary
         }
-        guard records.count > 1 else { return commit(id, &context, &replica) }
+        guard writes.count > 1 else { return commit(id, &context, &replica) }
         guard context.isSoleOwner else { return reserveSpace(for: id, &context, &replica) }
         guard !context.configuration.plantedBugs.contains(.unbatchedTransactions) else {
-            transactions[id]?.unwritten = records[...]
+            transactions[id]?.unwritten = (writes.chunks + writes.records)[...]
             return writeStep(.writing, of: id, &context)
         }
-        let admission = transactions[id]?.admission ?? .ordinary
-        let failure = replica.writeLocally(batch: records, admission, &context)
+        let failure = replica.writeLocally(
+            batch: writes.chunks + writes.records, writes.admission, &context)
         if failure == nil { transactions[id]?.stage = .writing }
         conclude(id, failure, &context, &replica)
     }
@@ -697,7 +843,7 @@ extension TransactionCoordinator {
     private mutating func commit(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let records = transactions[id]?.records else { return }
+        guard let records = transactions[id]?.writes.records else { return }
         transactions[id]?.unwritten = records[...]
         // A transaction that writes one key is atomic without a commit record.
         guard records.count > 1, !context.configuration.plantedBugs.contains(.partialTransactions)
@@ -728,13 +874,9 @@ extension TransactionCoordinator {
     ) {
         guard let run = transactions[id] else { return }
         let now = context.now.instant
-        var sizes = run.sizes
-        // Overwriting a compressed value frees only its stored size.
-        for record in run.records where run.admission != .removal && replica.store.savedBytes > 0 {
-            guard let stored = replica.store.find(record.key), stored.isCompressed else { continue }
-            sizes[record.key] = min(sizes[record.key] ?? 0, stored.size)
-        }
-        var claim = SpaceClaim(run.records, replacing: sizes, run.admission, context)
+        var writes = run.writes
+        writes.countCompression(in: replica.store)
+        var claim = SpaceClaim(writes, context)
         replica.compress(toFit: claim.need(on: context.id).memory)
         spaceReservations.record(free: replica.freeSpace, of: context.id, now: now)
         for owner in claim.growth.keys.sorted() where context.isReachable(owner) {
@@ -795,8 +937,9 @@ extension TransactionCoordinator {
     ) {
         guard let run = transactions[id] else { return }
         if run.space.isGranted(at: run.transaction.writeLevel) {
-            if !writeChunks(of: id, &context) { commit(id, &context, &replica) }
-            return
+            guard !run.writes.chunks.isEmpty else { return commit(id, &context, &replica) }
+            transactions[id]?.unwritten = run.writes.chunks[...]
+            return writeStep(.storingChunks, of: id, &context)
         }
         guard run.space.pending.isEmpty else { return }
         if let full = run.space.refused.first {
@@ -814,7 +957,7 @@ extension TransactionCoordinator {
     ) {
         guard var run = transactions[id], let commitID = run.commit else { return }
         let step = Array(run.unwritten.takeStep())
-        let isPart = !step.isEmpty && step.count < run.records.count
+        let isPart = !step.isEmpty && step.count < run.writes.records.count
         var location = commitID
         let commit = CommitRecord(id: commitID, records: step.isEmpty ? run.commitParts : step)
         if isPart {
@@ -847,16 +990,18 @@ extension TransactionCoordinator {
     ) {
         guard var run = transactions[id] else { return }
         run.stage = stage
-        let step = run.unwritten.takeStep()
+        let step = run.unwritten.takeStep(keys: context.stepKeys)
         run.outstanding = step.count
         transactions[id] = run
         reportProgress(of: run, &context)
+        // Writes that have the same admission everywhere are sent in batches, and as deltas.
+        let isReserved = run.space.isGrantedEverywhere
         for record in step {
             context.write(
                 record, for: .transaction(id, isCommitted: run.isCommitted),
-                isSingleRecord: stage == .writing && run.records.count == 1,
-                admission: run.admission, level: run.transaction.writeLevel,
-                reservedOn: run.space.granted)
+                isSingleRecord: stage == .writing && run.writes.records.count == 1,
+                admission: isReserved ? .reserved : run.writes.admission,
+                level: run.transaction.writeLevel, reservedOn: isReserved ? [] : run.space.granted)
         }
     }
 
@@ -870,7 +1015,7 @@ extension TransactionCoordinator {
             transactions[id]?.failure = failure
         }
         transactions[id]?.outstanding -= 1
-        if transactions[id]?.outstanding == 0 { continueWriting(id, &context, &replica) }
+        if transactions[id]?.outstanding == 0 { takeNextStep(id, &context, &replica) }
     }
 
     private mutating func continueWriting(
@@ -889,16 +1034,15 @@ extension TransactionCoordinator {
         switch run.stage {
         case .staging: return writeCommitRecord(of: id, &context, &replica)
         case .committing:
-            transactions[id]?.unwritten = run.records[...]
+            transactions[id]?.unwritten = run.writes.records[...]
             return writeStep(.writing, of: id, &context)
         case _ where !run.unwritten.isEmpty: return writeStep(run.stage, of: id, &context)
         case .storingChunks: return commit(id, &context, &replica)
-        case .reading, .reserving, .writing, .releasing: break
+        case .reading, .waitingForWorker, .executing, .validating, .reserving, .writing: break
         }
         if run.isCommitted, let commit = run.commit { context.deleteCommitRecords([commit.key]) }
         conclude(id, nil, &context, &replica)
     }
-
 }
 
 /// A queued transaction that commits together with a running one, its leader.
@@ -957,27 +1101,28 @@ extension TransactionCoordinator {
     ) {
         let candidates = run.followers
         run.followers = []
-        var (time, replySize) = (leader.result.meter.time, leader.reply.footprint)
-        var valueBytes = leader.size(of: run.keys)
-        var memory = leader.result.meter.bytes
+        var (time, replySize) = (leader.meter.time, leader.reply.footprint)
+        var valueBytes = leader.valueBytes
+        var memory = leader.meter.bytes
         defer { run.hold(run.bytesKept + memory, &context) }
         for (index, follower) in candidates.enumerated() {
             guard time < Self.maxGroupTime, valueBytes < Self.maxGroupBytes,
                 replySize < context.limits.maxUnencodedReplyBytes
             else { return }
             // The follower's client may have disconnected.
-            guard let next = transactions[follower.id] else { continue }
+            guard var next = transactions[follower.id] else { continue }
+            next.versions = run.versions
             var values = [Key: StoredValue?](minimumCapacity: next.keys.count)
             for key in next.keys { values[key] = changes[key] ?? run.values[key] }
-            let execution = execute(next, on: values, &context, &replica)
+            let execution = execute(follower.id, next, on: values, &context, &replica)
             guard execution.isFinal else { return excludeFromGroups(candidates[index...]) }
             // A key stays in `changes` even if its value is restored, so that WATCH notices.
-            changes.merge(execution.changes(from: values, run.versions)) { $1 }
+            changes.merge(execution.changes) { $1 }
             run.followers.append(TransactionFollower(id: follower.id, reply: execution.reply))
-            memory += execution.result.meter.bytes
+            memory += execution.meter.bytes
             run.bytesRead += execution.chunkBytes
-            valueBytes += execution.size(of: next.keys)
-            time += execution.result.meter.time
+            valueBytes += execution.valueBytes
+            time += execution.meter.time
             replySize += execution.reply.footprint
         }
     }
@@ -1022,7 +1167,7 @@ extension RunningTransaction {
     /// Whether the transaction may lead or follow others. Repeated conflicts can be due to a key of
     /// another member.
     fileprivate var mayJoinGroup: Bool {
-        !runsAlone && conflicts < 2 && transaction.watched.isEmpty
+        !runsAlone && !isLong && !isProbing && conflicts < 2 && transaction.watched.isEmpty
             && transaction.blockTimeout == nil && transaction.tracking == .none
     }
 }
@@ -1081,12 +1226,6 @@ extension TransactionCoordinator {
         guard let first else { return }
         transactions[first]?.pauseState = .woken
         context.schedule(.transactionRetry(first), after: context.nearestRoundTrip)
-    }
-
-    /// Stops watching the keys on which no client is blocked any more.
-    package func updateBlockedKeys(_ replica: inout LocalReplica) {
-        guard !replica.blockedKeys.isEmpty else { return }
-        replica.blockedKeys = transactions.values.reduce(into: []) { $0.formUnion($1.blockedKeys) }
     }
 
     package mutating func unblock(

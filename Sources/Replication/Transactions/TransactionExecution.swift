@@ -1,83 +1,235 @@
-import GrepvineDataTypes
-import GrepvineDistCore
-import GrepvineSearch
+package import GrepvineDataTypes
+package import GrepvineDistCore
+import GrepvineStorage
 
-/// The result of executing a transaction once on values that have been read.
-struct TransactionExecution {
-    let reply: CommandReply
-    /// The working copy after the execution.
-    let result: TransactionContext
-    /// The unread keys with whose local copies a script continued.
-    let assumedKeys: [Key]
-    /// The size of the chunks that a script took from the local replica.
-    let chunkBytes: Int
+/// One run of a transaction on the values that have been read. It refers to no state of the node,
+/// so a long one can be performed on another thread (docs/design/atomic-commands.md).
+package struct TransactionTask: Sendable {
+    /// The transaction's ID on its node.
+    package let id: UInt64
+    private let run: RunningTransaction
+    private let values: [Key: StoredValue?]
+    private var commandContext: AtomicCommand.Context
+    private let engine: NodeScriptEngine?
+    private let time: Duration
+    private let (maxGrowth, maxReads, maxInputCount, allowance): (Int, Int, Int, Int)
+    /// The most bytes that the run may take from the local replica before it counts as long.
+    private let maxLocalBytes: Int
+    private let maxKeys: Int
 
-    /// Whether the transaction needs neither more keys nor the subscriber counts of its messages.
-    var isFinal: Bool {
-        assumedKeys.isEmpty && result.missingInput == nil && result.messages.isEmpty
-            && result.meter.exceeded == nil
+    /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
+    init(
+        _ id: UInt64, _ run: RunningTransaction, on values: [Key: StoredValue?], isBrief: Bool,
+        _ context: inout NodeContext
+    ) {
+        (self.id, self.run, self.values) = (id, run, values)
+        (maxGrowth, maxReads) = (run.maxGrowth(context), context.limits.maxTransactionReads)
+        (maxInputCount, allowance) = (context.limits.clientMemory / 128, run.allowance(&context))
+        time = isBrief ? context.briefRunTime : run.timeLimit(context)
+        maxLocalBytes = isBrief ? RunningTransaction.maxBriefBytes : .max
+        maxKeys = context.limits.maxTransactionKeys
+        commandContext = context.commandContext()
+        commandContext.microseconds = context.nextMicroseconds()
+        commandContext.maxLoadSize = maxReads
+        engine = context.configuration.scriptEngine
     }
 
-    /// The approximate size in bytes of the values of `keys` afterwards, and of the chunks read.
-    func size(of keys: [Key]) -> Int {
-        keys.reduce(chunkBytes) { $0 + (result.values[$1]??.sizeBound ?? 0) }
-    }
-
-    /// Returns the keys to write and their values, given the values before the execution.
+    /// Performs a long run, and also derives its records.
     ///
-    /// - Parameter versions: The versions that were read, in the form that WATCH compares.
-    func changes(from old: [Key: StoredValue?], _ versions: [Key: Version]) -> [Key: StoredValue?] {
-        result.values.filter { key, value in
-            guard !InternalKey.contains(key.bytes) else { return false }
-            if result.overwrittenKeys.contains(key) || old[key] != .some(value) { return true }
-            // The delete of a missing key replaces its fence (rule C7).
-            return value == nil && result.deletedKeys.contains(key)
-                && versions[key]?.watched(hasValue: false).mayBeFence == true
+    /// - Parameters:
+    ///   - clock: Returns the CPU time of the thread in nanoseconds. A jump cancels the run.
+    ///   - localValue: Calls `Node.localValue(of:)` with exclusive access to the node.
+    package func perform(
+        clock: (@Sendable () -> Int64)?, localValue: (Key) -> StoredValue?
+    ) -> TransactionExecution {
+        var execution = execute(engine?.makeEngine(), clock: clock, localValue: localValue)
+        if execution.isComplete, !execution.changes.isEmpty {
+            execution.writes = TransactionWrites(
+                execution.changes, of: run, chunkSize: commandContext.chunkSize)
+            execution.changes = [:]
         }
+        return execution
+    }
+
+    func execute(
+        _ engine: (any ScriptEngine)?, clock: (@Sendable () -> Int64)?,
+        localValue: (Key) -> StoredValue?
+    ) -> TransactionExecution {
+        if let earlier = run.provisional, earlier.holds(for: values) {
+            return TransactionExecution(earlier, assumedKeys: [], values, of: run)
+        }
+        let transaction = run.transaction
+        var working = TransactionContext(
+            values, listings: transaction.listings, database: transaction.database,
+            isReadOnly: transaction.isReadOnly, commandContext)
+        (working.permissions, working.receivers) = (
+            transaction.permissions, run.receivers.byChannel
+        )
+        working.meter = RunMeter(
+            time: time, clock: clock, maxGrowth: maxGrowth, allowance: allowance)
+        working.maxInputCount = maxInputCount
+        var (localBytes, chunkBytes, keyCount) = (0, 0, values.count)
+        let reply = working.reading { key in
+            if !InternalKey.contains(key.bytes) { keyCount += 1 }
+            guard localBytes <= min(maxLocalBytes, min(maxReads, allowance) - run.bytesKept),
+                keyCount <= maxKeys
+            else { return nil }
+            let value = localValue(key)
+            localBytes += key.bytes.count + (value?.sizeBound ?? 0)
+            if InternalKey.contains(key.bytes) { chunkBytes += value?.sizeBound ?? 0 }
+            return value
+        } during: {
+            transaction.run(in: &$0, engine: engine)
+        }
+        if run.bytesKept + localBytes > maxReads { working.meter.exceed(.reads) }
+        if run.bytesKept + localBytes > allowance { working.meter.exceed(.allowance) }
+        if localBytes > maxLocalBytes, working.isIncomplete { working.meter.exceed(.time) }
+        let result = TransactionRunResult(reply, working, chunkBytes: chunkBytes)
+        return TransactionExecution(result, assumedKeys: working.assumedKeys, values, of: run)
     }
 }
 
-extension TransactionCoordinator {
-    /// Executes a transaction on a working copy of `values`.
-    mutating func execute(
-        _ run: RunningTransaction, on values: [Key: StoredValue?], _ context: inout NodeContext,
-        _ replica: inout LocalReplica
-    ) -> TransactionExecution {
-        let (transaction, allowance) = (run.transaction, run.allowance(&context))
-        var working = TransactionContext(
-            values, listings: transaction.listings, database: transaction.database,
-            isReadOnly: transaction.isReadOnly,
-            AtomicCommand.Context(
-                now: context.now.wall, microseconds: context.nextMicroseconds(),
-                maxValueSize: context.clusterMaxValueSize,
-                maxReplySize: context.limits.maxReplySize, rules: context.prefixRules,
-                pathType: JSONQuery.self))
-        working.permissions = transaction.permissions
-        working.receivers = run.receivers.byChannel
-        working.meter = RunMeter(
-            time: run.timeLimit(context), clock: context.configuration.cpuClock,
-            maxGrowth: run.maxGrowth(context), allowance: allowance)
-        working.maxInputCount *= max(1, Int(context.timeouts.script.wholeMilliseconds / 500))
-        working.maxInputCount = min(working.maxInputCount, context.limits.clientMemory / 128)
-        let maxReads = context.limits.maxTransactionReads
-        var bytesRead = run.bytesKept
-        var (assumed, chunkBytes): ([Key], Int) = ([], 0)
-        let engine = context.scriptEngine
-        let reply = transaction.run(in: &working, engine: engine) { keys in
-            for key in keys {
-                bytesRead += key.bytes.count + replica.valueLength(of: key, Partition(of: key))
-            }
-            guard bytesRead <= min(maxReads, allowance) else { return nil }
-            if let chunks = replica.localChunks(keys, &context) {
-                chunkBytes += chunks.reduce(0) { $0 + ($1?.bytes.count ?? 0) }
-                return chunks
-            }
-            assumed += keys
-            return keys.map { replica.localValue(of: $0, &context) }
+/// The state in which a run has ended. It is a class to keep `RunningTransaction` small.
+final class TransactionRunResult: Sendable {
+    let reply: CommandReply
+    let context: TransactionContext
+    let chunkBytes: Int
+
+    init(_ reply: CommandReply, _ context: TransactionContext, chunkBytes: Int) {
+        (self.reply, self.context, self.chunkBytes) = (reply, context, chunkBytes)
+    }
+
+    /// Whether the run has seen these values, so that another one would only repeat it.
+    func holds(for values: [Key: StoredValue?]) -> Bool {
+        context.entries.allSatisfy { values[$0.key] == .some($0.original) }
+    }
+}
+
+/// The result of one run of a transaction.
+package struct TransactionExecution: Sendable {
+    let reply: CommandReply
+    let meter: RunMeter
+    let messages: [(channel: [UInt8], payload: [UInt8])]
+    let rewrittenCommand: [[UInt8]]?
+    /// The size of the chunks that the run took from the local replica.
+    let chunkBytes: Int
+    /// The distinct keys and chunks to read before the next run. The chunks come last.
+    private(set) var neededKeys: [Key] = []
+    private(set) var neededListing: KeySelection?
+    /// The partitions of the keys with whose local copies the run has continued.
+    private(set) var assumedPartitions: Set<Partition> = []
+    /// The result of a run that has lacked nothing, but has relied on local copies.
+    private(set) var provisional: TransactionRunResult?
+    /// The keys to write and their new values.
+    fileprivate(set) var changes: [Key: StoredValue?] = [:]
+    /// The approximate size in bytes of the values that the run has accessed or produced.
+    private(set) var valueBytes: Int
+    /// Whether the run has had all of its inputs, and has stayed within its limits.
+    private(set) var isComplete = true
+    /// The records that a long run has derived, in place of `changes`.
+    var writes: TransactionWrites?
+
+    fileprivate init(
+        _ ended: TransactionRunResult, assumedKeys: [Key], _ values: [Key: StoredValue?],
+        of run: RunningTransaction
+    ) {
+        let result = ended.context
+        (reply, meter, messages) = (ended.reply, result.meter, result.messages)
+        (rewrittenCommand, chunkBytes) = (result.rewrittenCommand, ended.chunkBytes)
+        valueBytes = chunkBytes + max(0, meter.growth)
+        neededKeys = assumedKeys
+        for key in assumedKeys { assumedPartitions.insert(Partition(of: key)) }
+        switch result.missingInput {
+        // Read-ahead can name chunks that an earlier run has requested.
+        case .keys(let keys): neededKeys += Set(keys).filter { values[$0] == nil }.sorted()
+        case .listing(let selection): neededListing = selection
+        case nil: break
         }
-        if bytesRead > maxReads { working.meter.exceed(.reads) }
-        if bytesRead > allowance { working.meter.exceed(.allowance) }
-        return TransactionExecution(
-            reply: reply, result: working, assumedKeys: assumed, chunkBytes: chunkBytes)
+        let isUsable = !result.isIncomplete && meter.exceeded == nil
+        guard isUsable, assumedKeys.isEmpty else {
+            if isUsable { provisional = ended }
+            isComplete = false
+            return
+        }
+        // A collection of which a chunk was evicted is deleted.
+        for key in run.chunks.evicted { changes[key] = .some(nil) }
+        for entry in result.entries {
+            valueBytes += entry.original?.sizeBound ?? 0
+            // The delete of a missing key replaces its fence (rule C7).
+            let replacesFence =
+                entry.value == nil && entry.effects.contains(.deleted)
+                && run.versions[entry.key]?.watched(hasValue: false).mayBeFence == true
+            if replacesFence || entry.effects.contains(.overwritten)
+                || entry.effects.contains(.updated) && entry.value != entry.original
+            {
+                changes[entry.key] = .some(entry.value)
+            }
+        }
+    }
+
+    /// Whether the transaction needs neither more keys nor the subscriber counts of its messages.
+    var isFinal: Bool { isComplete && messages.isEmpty }
+}
+
+/// The records that a transaction writes, and what follows from them.
+struct TransactionWrites: Sendable {
+    private(set) var chunks: [Record] = []
+    /// The records of the keys themselves, in ascending order.
+    private(set) var records: [Record] = []
+    private(set) var keys: Set<Key> = []
+    /// The names of the chunks that the records drop, by collection.
+    private(set) var droppedChunks: [(key: Key, names: [[UInt8]])] = []
+    /// The net growth of the data in each partition that is written, in bytes.
+    private(set) var growth: [Partition: Int] = [:]
+    private(set) var (recordBytes, chunkBytes) = (0, 0)
+    /// The size of all records and chunks as one batch in a store.
+    private(set) var batchSize = 0
+    var admission = WriteAdmission.ordinary
+
+    /// Approximate bytes that a record's header and index entry take.
+    private static let recordOverhead = 48
+
+    init() {}
+
+    init(_ changes: [Key: StoredValue?], of run: RunningTransaction, chunkSize: Int) {
+        var dataGrowth = 0
+        keys.reserveCapacity(changes.count)
+        for (key, value) in changes.sorted(by: { $0.key < $1.key }) {
+            guard let ballot = run.ballots[key] else { continue }
+            let old = run.values[key] ?? nil
+            let split = value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: chunkSize) }
+            let record = Record(key, split?.value ?? value, ballot)
+            records.append(record)
+            keys.insert(key)
+            recordBytes += Self.size(of: key, record.value.count)
+            for chunk in split?.chunks ?? [] {
+                chunks.append(Record(chunk, ballot))
+                chunkBytes += Self.size(of: chunk.key, chunk.text.count)
+            }
+            let dropped = record.chunksDropped(from: old)
+            if !dropped.isEmpty { droppedChunks.append((key, dropped)) }
+            let size = value.map { Self.size(of: key, $0.dataSize) } ?? 0
+            let oldSize = old.map { Self.size(of: key, run.skippedSizes[key] ?? $0.dataSize) } ?? 0
+            growth[Partition(of: key), default: 0] += size - oldSize
+            dataGrowth += size - oldSize
+        }
+        batchSize = RecordStore.size(ofBatch: chunks + records)
+        admission = dataGrowth <= 0 ? .removal : .ordinary
+    }
+
+    var count: Int { chunks.count + records.count }
+
+    /// Corrects the growth for old values that are compressed, and so free only their stored size.
+    mutating func countCompression(in store: borrowing RecordStore) {
+        guard admission != .removal, store.savedBytes > 0 else { return }
+        for record in records {
+            guard let stored = store.find(record.key), stored.isCompressed else { continue }
+            let saved = Self.size(of: record.key, stored.valueLength) - stored.size
+            growth[Partition(of: record.key), default: 0] += max(0, saved)
+        }
+    }
+
+    private static func size(of key: Key, _ valueBytes: Int) -> Int {
+        recordOverhead + key.bytes.count + valueBytes
     }
 }

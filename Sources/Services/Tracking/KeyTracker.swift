@@ -534,7 +534,7 @@ extension KeyTracker {
         if value.contentType == .hash {
             times.append(value.firstFieldExpiry(after: since))
         } else if value.contentType == .chunkedHash {
-            let keys = ChunkedList.names(in: value.bytes).map { InternalKey.chunk($0, of: key) }
+            let keys = RootRecord.chunkNames(in: value.bytes).map { InternalKey.chunk($0, of: key) }
             let size = keys.reduce(0) { $0 + replica.valueLength(of: $1, Partition(of: key)) }
             let chunks =
                 size > Self.maxSearchedHashSize || replica.store.hasColdValues

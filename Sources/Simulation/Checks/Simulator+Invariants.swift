@@ -282,7 +282,7 @@ extension Simulator {
                 if view.contentType.isChunk { stored.insert(Key(Array(view.key))) }
                 guard view.contentType.isChunked else { return true }
                 let root = view.record
-                for name in ChunkedList.names(in: root.value) {
+                for name in RootRecord.chunkNames(in: root.value) {
                     listed.insert(InternalKey.chunk(name, of: root.key))
                 }
                 return true

@@ -174,6 +174,7 @@ enum SimulatedEvent {
     case search(machine: Int, boot: Int)
     case index(machine: Int, boot: Int, TrigramIndexTask)
     indirect case compress(machine: Int, boot: Int, CompressionJob)
+    indirect case execute(machine: Int, boot: Int, TransactionTask)
     /// A client's request reaches a node.
     case request(machine: Int, operation: Int)
     case clientDisconnect(machine: Int, boot: Int, session: UInt64)
@@ -203,7 +204,7 @@ enum SimulatedEvent {
         switch self {
         case .request(let machine, _), .wake(let machine, _), .connect(let machine, _, _),
             .search(let machine, _), .index(let machine, _, _), .compress(let machine, _, _),
-            .clientDisconnect(let machine, _, _):
+            .execute(let machine, _, _), .clientDisconnect(let machine, _, _):
             machine
         case .datagram(_, _, let target): target
         case .frames(_, let connection, let toCallee):

@@ -174,6 +174,11 @@ final class Simulator {
         case .search(let machine, let boot): search(machine, boot: boot)
         case .index(let machine, let boot, let task): index(machine, boot: boot, task)
         case .compress(let machine, let boot, let job): compress(machine, boot: boot, job)
+        case .execute(let machine, let boot, let task):
+            drive(machine, boot: boot) { node, now in
+                let execution = task.perform(clock: nil) { node.localValue(of: $0) }
+                node.handle(.executed(execution, task.id), at: now)
+            }
         case .request(let machine, let operation): receive(request: operation, at: machine)
         case .clientDisconnect(let machine, let boot, let session):
             drive(machine, boot: boot) { $0.handle(.sessionClosed(session), at: $1) }
@@ -352,6 +357,13 @@ extension Simulator {
             let longest: Int64 = compressionRandom.oneIn(8) ? 500_000_000 : 5_000_000
             let delay = Int64.random(in: 50_000...longest, using: &compressionRandom)
             queue.add(.compress(machine: machine.index, boot: machine.boot, job), at: now + delay)
+        case .execute(let task):
+            // Some runs outlast the time after which replicas would take a lock for abandoned.
+            let longest: Int64 = task.id % 32 == 0 ? 1_500_000_000 : 5_000_000
+            let delay =
+                Int64(FastHash.fold(task.id, UInt64(truncatingIfNeeded: now)) >> 1) % longest
+            queue.add(.execute(machine: machine.index, boot: machine.boot, task), at: now + delay)
+        case .cancelExecution, .discard: break
         case .persist(let state):
             if state.topology?.plan != nil { countIfCompressed("move", on: machine) }
             if machine.hasDisk { machine.persistedState = state }
@@ -492,6 +504,10 @@ extension Simulator {
             configuration.limits.valueCompression = compressionRandom.pick(plan.compressionModes)
         }
         let seed = random.next()
+        // On some nodes, a block of more than two commands counts as long.
+        if plan.hasRandomSlices, seed % 4 == 1 {
+            configuration.timeouts.briefRun = .microseconds(2)
+        }
         machine.process = SimulatedProcess(
             configuration: configuration, state: state, vault: vault, seed: seed,
             now: moment, records: machine.wal)

@@ -114,8 +114,8 @@ extension Setting {
         Setting(
             key: "script.time_limit", .duration(ServerConfiguration.scriptTimeRange),
             to: \.node.timeouts.script, .limits, for: nodes,
-            "CPU time after which a Lua script or a MULTI block fails with nothing written. The "
-                + "node serves no other client during that time."),
+            "CPU time after which a Lua script or a MULTI block fails with nothing written. Its "
+                + "keys stay locked during that time, and all others are served."),
         Setting(
             key: "grep.max_bytes", .bytes(1...(1 << 50)), to: \.node.limits.maxSearchBytes, .limits,
             for: nodes,

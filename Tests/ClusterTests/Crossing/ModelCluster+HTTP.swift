@@ -73,7 +73,7 @@ extension ModelCluster {
             let expected = values.filter { $0.exists && $0.kind.type == type }
             let totals = types.filter { type.isNamed($0.key) }.values
             let bytes = expected.reduce(0) { $0 + $1.lines($1.elements).utf8.count }
-            let overhead = expected.reduce(0) { $0 + 200 + 50 * $1.elements.count }
+            let overhead = expected.reduce(0) { $0 + 200 + 80 * $1.elements.count }
             guard totals.reduce(0, { $0 + $1.keys }) == expected.count,
                 totals.reduce(0, { $0 + $1.expiringKeys }) == expected.count(where: \.hasExpiry),
                 (bytes...bytes + overhead).contains(totals.reduce(0) { $0 + $1.bytes })

@@ -71,9 +71,8 @@ struct KeyspaceDuringMovesTests {
         let cluster = ThreeNodeCluster(owners: 2)
         cluster.install(cluster.jointTopology(moving: Partition(of: "k")))
         let ids = cluster.nodes.map { $0.node.id }
-        let record = Record(key: "k", version: .zero, value: [1])
         var claim = cluster.nodes[0].change {
-            SpaceClaim([record], replacing: [:], .ordinary, $0.context)
+            SpaceClaim(TransactionWrites(creating: ["k"], size: 1), $0.context)
         }
         claim.granted = [ids[0], ids[1]]
         #expect(!claim.isGranted(at: .quorum))

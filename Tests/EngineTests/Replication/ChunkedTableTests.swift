@@ -83,7 +83,7 @@ struct ChunkedTableTests {
                 ["ZCOUNT", key, end(), end()], ["ZREMRANGEBYSCORE", key, end(), number(3)],
                 ["ZREMRANGEBYRANK", key, "0", number(3)], ["ZREMRANGEBYRANK", key, "-2", "-1"],
                 ["ZUNIONSTORE", key, "2", key, other], ["BZPOPMIN", key, other, "1"],
-                ["ZRANGEBYLEX", key, "-", "(n"], ["ZMPOP", "2", key, other, "MAX"],
+                ["ZRANGEBYLEX", key, "-", "+"], ["ZMPOP", "2", key, other, "MAX"],
             ]
         }
         if Int.random(in: 0..<200, using: &random) == 0 { return ["DEL", key] }
@@ -209,15 +209,16 @@ struct ChunkedTableTests {
             let (type, commands) = types[round % 4]
             var value: StoredValue? = StoredValue(bytes, type)
             // The chunks are empty or hold unrelated data.
-            for name in ChunkedList.names(in: bytes) {
+            var chunks: [[UInt8]: [UInt8]] = [:]
+            for name in RootRecord.chunkNames(in: bytes) {
                 let texts = ["", "a\t5\n", "f\nb\t2\nc", "1-1\ta\n5-1\tb\n"]
-                value?.loadedChunks[name] = Array(texts.randomElement(using: &random)!.utf8)
+                chunks[name] = Array(texts.randomElement(using: &random)!.utf8)
             }
+            value?.chunks = ChunkCache(chunks)
             for _ in 0..<4 {
                 let arguments = commands.randomElement(using: &random)!.map { Array($0.utf8) }
                 _ = AtomicCommand(arguments).apply(
                     to: &value, .init(now: .init(milliseconds: 9), maxValueSize: 1 << 20))
-                value?.missingChunks = []
                 replies += 1
             }
         }

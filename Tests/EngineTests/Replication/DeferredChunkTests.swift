@@ -13,7 +13,7 @@ struct DeferredChunkTests {
         var chunks: [Key: [UInt8]] = [:]
         for key in ["a", "b"] as [Key] {
             let split = try #require(
-                ChunkedList.splitIntoChunks(
+                ChunkedWrite(
                     StoredValue(text, .hash), of: key, under: .zero, size: 64))
             values[key] = split.value
             for chunk in split.chunks { chunks[chunk.key] = chunk.text }
@@ -24,7 +24,7 @@ struct DeferredChunkTests {
         func run() -> (reply: CommandReply, missing: TransactionContext.MissingInput?) {
             var context = TransactionContext(
                 values, AtomicCommand.Context(now: WallTime(milliseconds: 1), maxValueSize: 1000))
-            let reply = block.run(in: &context, engine: nil) { _ in [] }
+            let reply = block.run(in: &context, engine: nil)
             return (reply, context.missingInput)
         }
 

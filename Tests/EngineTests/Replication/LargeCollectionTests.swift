@@ -124,7 +124,7 @@ struct LargeCollectionTests {
             client.test.change {
                 root = $0.replica.loadRecord("k", Partition(of: "k"), &$0.context)?.value ?? []
             }
-            return Set(ChunkedList.names(in: root))
+            return Set(RootRecord.chunkNames(in: root))
         }
         for command in [
             ["LREM", "k", "0", elements[50]], ["LSET", "k", "100", "new"],

@@ -1,7 +1,8 @@
 import GrepvineDistCore
-import GrepvineReplication
 import TestSupport
 import Testing
+
+@testable import GrepvineReplication
 
 @Suite("Paxos promises (C2)")
 struct PaxosPromisesTests {
@@ -140,10 +141,11 @@ struct PaxosPromisesTests {
         #expect(Self.grant(6, to: &promises))
     }
 
-    @Test("a replica holds at most 262,144 promises (W6)", .long)
+    @Test("a replica holds a limited number of promises (W6)")
     func capacity() {
         var promises = PaxosPromises()
-        for number in 0..<262_144 as Range<UInt64> {
+        promises.maxCount = 20_000
+        for number in 0..<20_000 as Range<UInt64> {
             let isGranted = promises.grant(
                 Self.version(5), "key", KeyHash(bits: number), now: Self.start)
             guard isGranted else {
@@ -151,7 +153,7 @@ struct PaxosPromisesTests {
                 return
             }
         }
-        let next = KeyHash(bits: 262_144)
+        let next = KeyHash(bits: 20_000)
         let isGranted = promises.grant(Self.version(5), "key", next, now: Self.start)
         #expect(!isGranted)
     }

@@ -111,7 +111,7 @@ struct PendingEntryTests {
             ("@group\t" + #"g\t300-1\n@me\t700 300 1-1 300-1\n"# + "\n" + pending + "300-1\ta\n")
                 .utf8)
         let split = try #require(
-            ChunkedList.splitIntoChunks(
+            ChunkedWrite(
                 StoredValue(text, .stream), of: Key("s"), under: .zero, size: 64))
         #expect(
             split.chunks.count > 1 && split.chunks.allSatisfy { $0.contentType == .chunkByName })

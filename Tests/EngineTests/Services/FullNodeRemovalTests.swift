@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 import TestSupport
@@ -126,11 +127,9 @@ struct FullNodeRemovalTests {
         ])
     func logSpace(valueSize: Int, admission: WriteAdmission, freeLog: Int, isGranted: Bool) {
         let test = ThreeNodeCluster().nodes[0]
-        let value = [UInt8](repeating: 0, count: valueSize)
-        let records = ["a", "b"].map {
-            Record(key: Key($0), version: .zero, contentType: .bytes, value: value)
-        }
-        let claim = SpaceClaim(records, replacing: [:], admission, test.node.context)
+        var writes = TransactionWrites(creating: ["a", "b"], size: valueSize)
+        writes.admission = admission
+        let claim = SpaceClaim(writes, test.node.context)
         let (id, now) = (test.node.id, test.now.instant)
         var reservations = SpaceReservations()
         reservations.record(free: ReplicaSpace(memory: .max, log: freeLog), of: id, now: now)
@@ -163,5 +162,20 @@ struct FullNodeRemovalTests {
         let reply = nodes.call([["SET", "new", String(repeating: "g", count: 50_000)]])
         let events = nodes.client.test.node.pubSub.keyEvents
         #expect(reply.hasPrefix("-OOM") && events.isEmpty)
+    }
+}
+
+extension TransactionWrites {
+    /// The writes of a transaction that creates strings of `size` bytes.
+    init(creating keys: [Key], size: Int) {
+        var run = RunningTransaction(
+            request: RequestID(session: 1, number: 0), transaction: Transaction(.commands([])),
+            keys: keys, size: 0, isBlind: true, deadline: .distantFuture, isProbing: false)
+        var changes: [Key: StoredValue?] = [:]
+        for key in keys {
+            run.ballots[key] = .zero
+            changes[key] = StoredValue([UInt8](repeating: 0, count: size))
+        }
+        self.init(changes, of: run, chunkSize: ChunkedWrite.defaultChunkSize)
     }
 }

@@ -6,8 +6,7 @@ extension AtomicCommand {
     static let geoCommands: [CommandDefinition] = [
         .writes(
             "geoadd", -5, "geo",
-            "Adds members with their longitude and latitude to a geospatial index.", access: .write,
-            elements: .locations
+            "Adds members with their longitude and latitude to a geospatial index.", access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in
             var command = [Array("zadd".utf8)]
@@ -21,51 +20,44 @@ extension AtomicCommand {
                 let point = try point(try arguments[index], try arguments[index + 1])
                 command += [Array(String(point.score).utf8), try arguments[index + 2]]
             }
-            let reply = AtomicCommand(command).apply(to: &value, context)
-            if case .error(let text, let code) = reply { throw CommandFailure(text: text, code) }
-            return reply
+            return try setScores(ZAddArguments(command), in: &value, context)
         },
         .reads(
-            "geodist", -4, "geo", "Returns the distance between two members of a geospatial index.",
-            elements: .several
+            "geodist", -4, "geo", "Returns the distance between two members of a geospatial index."
         ) {
-            (value, arguments, _) throws(CommandFailure) in
+            (value, arguments, context) throws(CommandFailure) in
             let unit = arguments.count > 3 ? try unit(arguments[3]) : 1
             guard arguments.count < 5 else { throw .syntax }
-            let members = try members(value)
-            let (first, second) = (try arguments[1], try arguments[2])
-            guard let from = members.first(where: { $0.member == first }),
-                let to = members.first(where: { $0.member == second })
+            let set = try TableValue(value, .sortedSet, context)
+            guard let from = try set.score(of: arguments[1]),
+                let to = try set.score(of: arguments[2])
             else { return .null }
-            let distance = GeoPoint(score: from.score).distance(to: GeoPoint(score: to.score))
+            let distance = GeoPoint(score: from).distance(to: GeoPoint(score: to))
             return .distance(distance / unit)
         },
         .reads(
-            "geohash", -2, "geo", "Returns the positions of members as geohash strings.",
-            elements: .several
+            "geohash", -2, "geo", "Returns the positions of members as geohash strings."
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try replyPerMember(value, arguments) { .bytes($0.geohash) }
+            (value, arguments, context) throws(CommandFailure) in
+            try replyPerMember(value, arguments, context) { .bytes($0.geohash) }
         },
         .reads(
             "geopos", -2, "geo",
             "Returns the longitude and latitude of members of a geospatial index.",
-            traits: .nullArrayElements, elements: .several
+            traits: .nullArrayElements
         ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try replyPerMember(value, arguments) { .point($0) }
+            (value, arguments, context) throws(CommandFailure) in
+            try replyPerMember(value, arguments, context) { .point($0) }
         },
     ]
 
     private static func replyPerMember(
-        _ value: StoredValue?, _ arguments: CommandArguments, _ reply: (GeoPoint) -> CommandReply
+        _ value: StoredValue?, _ arguments: CommandArguments, _ context: Context,
+        _ reply: (GeoPoint) -> CommandReply
     ) throws(CommandFailure) -> CommandReply {
-        let scores = Dictionary(
-            try members(value).map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
+        let found = try TableValue(value, .sortedSet, context).elements(named: arguments.rest(1))
         return .array(
-            arguments.rest(1).map { name in
-                scores[name].map { reply(GeoPoint(score: $0)) } ?? .null
-            })
+            found.map { $0.map { reply(GeoPoint(score: ScoredMember($0).score)) } ?? .null })
     }
 
     fileprivate static func point(
@@ -149,17 +141,19 @@ extension TransactionContext {
     private static func search(
         _ transaction: inout TransactionContext, _ key: [UInt8], _ search: GeoSearch
     ) throws(CommandFailure) -> CommandReply {
-        let value = try transaction.value(of: key)
-        if let target = search.target { _ = try transaction.stored(target) }
-        let found = value == nil ? [] : try search.results(in: try AtomicCommand.members(value))
+        let set = try transaction.table(key, .sortedSet)
+        let found =
+            set.count == 0
+            ? []
+            : try search.results(in: set) { (count) throws(CommandFailure) in
+                try transaction.countInputs(count)
+            }
         guard let target = search.target else { return search.reply(found) }
-        var stored: StoredValue?
-        AtomicCommand.store(
-            found.map { result in
-                let score = search.storesDistances ? result.distance / search.unit : result.score
-                return ScoredMember(member: result.member, score: score)
-            }, in: &stored)
-        try transaction.set(target, to: stored)
+        let members = found.map { result in
+            let score = search.storesDistances ? result.distance / search.unit : result.score
+            return ScoredMember(member: result.member, score: score)
+        }
+        try transaction.set(target, to: StoredValue(members: members))
         return .count(found.count)
     }
 }

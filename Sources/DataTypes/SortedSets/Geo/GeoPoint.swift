@@ -30,7 +30,8 @@ struct GeoPoint: Hashable {
 
     /// Creates the point at the centre of the cell that a score encodes.
     init(score: Double) {
-        let bits = score >= 0 && score < 0x1p52 ? UInt64(score) : 0
+        // Valkey 9.1 gives an axis one more bit for a point on the eastern or northern limit.
+        let bits = score >= 0 && score < 0x1p54 ? UInt64(score) : 0
         latitude = Self.cellCentre(Self.evenBits(bits), within: Self.maxLatitude)
         longitude = Self.cellCentre(Self.evenBits(bits >> 1), within: 180)
     }
@@ -73,7 +74,7 @@ struct GeoPoint: Hashable {
 
     /// Extracts the even bits, which reverses `spread`.
     private static func evenBits(_ bits: UInt64) -> UInt64 {
-        (0..<bitsPerAxis).reduce(0) { $0 | (bits >> (2 * $1) & 1) << $1 }
+        (0...bitsPerAxis).reduce(0) { $0 | (bits >> (2 * $1) & 1) << $1 }
     }
 
     /// Returns the great-circle distance in metres, by the haversine formula.
@@ -84,6 +85,40 @@ struct GeoPoint: Hashable {
         let half = across * across + cos(first) * cos(second) * along * along
         // Rounding can exceed 1 for antipodes, where the arcsine would be NaN.
         return 2 * Self.earthRadius * asin(min(1, half.squareRoot()))
+    }
+
+    /// Returns ascending ranges of scores that cover a box around the point. They are those of at
+    /// most three by three geohash cells.
+    ///
+    /// - Parameters:
+    ///   - east: The distance to the box's side in metres, at any latitude within it.
+    ///   - north: The distance to its top.
+    func cells(east: Double, north: Double) -> [Range<Double>] {
+        // The margin covers rounding, and the distance of a point from the centre of its cell.
+        let (degrees, margin) = (180 / Double.pi, 1e-4)
+        let height = north / Self.earthRadius * degrees + margin
+        let bottom = max(-Self.maxLatitude, latitude - height)
+        let top = min(Self.maxLatitude, latitude + height)
+        let angle = min(east / Self.earthRadius, .pi)
+        let ratio = sin(angle / 2) / cos(Self.radians(max(abs(bottom), abs(top))))
+        let width = ratio < 1 ? 2 * asin(ratio) * degrees + margin : 180
+        // Columns beyond the antimeridian wrap around.
+        let columns = [longitude - width, longitude + width].map {
+            Int((($0 + 180) / 360 * Double(1 << Self.bitsPerAxis)).rounded(.down))
+        }
+        let rows = [bottom, top].map { Int(Self.cellIndex($0, within: Self.maxLatitude)) }
+        var shift = 0
+        while [columns, rows].contains(where: { $0[1] >> shift - $0[0] >> shift > 2 }) {
+            shift += 1
+        }
+        var starts: Set<UInt64> = []
+        for row in rows[0] >> shift...rows[1] >> shift {
+            for column in columns[0] >> shift...columns[1] >> shift {
+                let wrapped = UInt64(column << shift & (1 << Self.bitsPerAxis - 1))
+                starts.insert(Self.spread(UInt64(row << shift)) | Self.spread(wrapped) << 1)
+            }
+        }
+        return starts.sorted().map { Double($0)..<Double($0 + 1 << (2 * shift)) }
     }
 
     private static let earthRadius = 6_372_797.560856
@@ -122,25 +157,39 @@ struct GeoSearch {
     var target: [UInt8]?
     var storesDistances = false
 
-    func results(in members: [ScoredMember]) throws(CommandFailure) -> [Match] {
+    /// - Parameter willRead: Gets the number of members in each cell before they are read.
+    func results(
+        in set: TableValue, willRead: (Int) throws(CommandFailure) -> Void
+    ) throws(CommandFailure) -> [Match] {
         var centre = centre
         if let member {
-            guard let scored = members.first(where: { $0.member == member }) else {
+            guard let score = try set.score(of: member) else {
                 let name = String(decoding: member.prefix(64), as: UTF8.self)
                 throw CommandFailure(text: "ERR member \(name) does not exist")
             }
-            centre = GeoPoint(score: scored.score)
+            centre = GeoPoint(score: score)
         }
         guard let centre, let shape else { throw .syntax }
+        let cells =
+            switch shape {
+            case .circle(let radius): centre.cells(east: radius, north: radius)
+            case .box(let width, let height): centre.cells(east: width / 2, north: height / 2)
+            }
         var found: [Match] = []
-        for scored in members {
-            let point = GeoPoint(score: scored.score)
-            guard Self.contains(shape, point, around: centre) else { continue }
-            found.append(
-                Match(
-                    member: scored.member, score: scored.score, point: point,
-                    distance: centre.distance(to: point)))
-            if isAny, found.count == count { break }
+        for cell in cells where !isAny || found.count != count {
+            let ranks = try MemberRange.between(
+                { ScoredMember.score(ofLine: $0) < cell.lowerBound },
+                { ScoredMember.score(ofLine: $0) < cell.upperBound }
+            ).ranks(in: set)
+            try willRead(ranks.count)
+            for scored in try set.members(ranks) where !isAny || found.count != count {
+                let point = GeoPoint(score: scored.score)
+                guard Self.contains(shape, point, around: centre) else { continue }
+                found.append(
+                    Match(
+                        member: scored.member, score: scored.score, point: point,
+                        distance: centre.distance(to: point)))
+            }
         }
         if let isAscending = isAscending ?? (count != nil && !isAny ? true : nil) {
             found.sort { isAscending ? $0.distance < $1.distance : $0.distance > $1.distance }

@@ -132,7 +132,8 @@ enum DataCommands {
         node: inout Node, output: borrowing IOBuffer
     ) {
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
-        guard separate.requestCount > 1, separate.requestCount <= Transaction.maxKeys,
+        guard separate.requestCount > 1,
+            separate.requestCount <= node.context.limits.maxTransactionKeys,
             level != .one,
             arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize,
             !node.context.configuration.plantedBugs.contains(.separateWrites)

@@ -98,6 +98,8 @@ enum TransactionCommands {
         client.reply(&output) { $0.appendOK() }
     }
 
+    private static let maxWatchedKeys = 100_000
+
     private static func watch(
         _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: inout IOBuffer
@@ -107,11 +109,11 @@ enum TransactionCommands {
         }
         var watch = client.state.watched ?? WatchState()
         watch.bytes += arguments.dropFirst().reduce(0) { $0 + $1.count }
-        guard watch.keys.count + arguments.count - 1 <= Transaction.maxKeys,
+        guard watch.keys.count + arguments.count - 1 <= maxWatchedKeys,
             watch.bytes <= WatchState.maxBytes
         else {
             return client.reply(
-                error: "ERR a connection can watch at most \(Transaction.maxKeys) keys of"
+                error: "ERR a connection can watch at most \(maxWatchedKeys) keys of"
                     + " \(WatchState.maxBytes) bytes in total", &output)
         }
         watch.keys += arguments.dropFirst().map { Key(Array($0)) }

@@ -75,6 +75,8 @@ package struct NodeMetrics: Sendable {
     package var transactionsRecovered: UInt64 = 0
     /// Transactions that shared the rounds of an earlier transaction on the same key.
     package var transactionsGrouped: UInt64 = 0
+    /// The runs of scripts and blocks that were performed on the worker thread.
+    package var longTransactionRuns: UInt64 = 0
     package var versionsReused: UInt64 = 0
     package var readRepairs: UInt64 = 0
     package var readHedges: UInt64 = 0

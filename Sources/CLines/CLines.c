@@ -1,0 +1,64 @@
+#include "CLines.h"
+#include <string.h>
+
+typedef uint8_t vector __attribute__((vector_size(16)));
+typedef uint64_t halves __attribute__((vector_size(16)));
+
+static inline vector load(const uint8_t *address) {
+    vector bytes;
+    memcpy(&bytes, address, sizeof(bytes));
+    return bytes;
+}
+
+ptrdiff_t grepvine_count_byte(const uint8_t *text, ptrdiff_t start, ptrdiff_t end, uint8_t byte) {
+    ptrdiff_t count = 0;
+    while (start + 16 <= end) {
+        // A match compares as -1, and a lane can count to 255.
+        vector sums = {0};
+        for (int step = 0; step < 255 && start + 16 <= end; step++, start += 16)
+            sums -= (vector)(load(text + start) == byte);
+        for (int lane = 0; lane < 16; lane++) count += sums[lane];
+    }
+    for (; start < end; start++) count += text[start] == byte;
+    return count;
+}
+
+ptrdiff_t grepvine_skip_lines(
+    const uint8_t *text, ptrdiff_t start, ptrdiff_t end, ptrdiff_t count) {
+    enum { block = 512 };
+    for (; count > 8 && start + block <= end; start += block) {
+        ptrdiff_t lines = grepvine_count_byte(text, start, start + block, '\n');
+        if (lines >= count) break;
+        count -= lines;
+    }
+    for (; count > 0 && start < end; count--) {
+        const uint8_t *feed = memchr(text + start, '\n', end - start);
+        start = feed ? feed + 1 - text : end;
+    }
+    return start;
+}
+
+static inline int has_name(const uint8_t *line, const uint8_t *name, ptrdiff_t length) {
+    return (line[length] == '\t' || line[length] == '\n')
+        && (length == 0 || memcmp(line, name, length) == 0);
+}
+
+ptrdiff_t grepvine_find_line(
+    const uint8_t *text, ptrdiff_t start, ptrdiff_t end, const uint8_t *name, ptrdiff_t length) {
+    if (start + length < end && has_name(text + start, name, length)) return start;
+    // Three bytes rule out most offsets: the line feed before the name, the name's last byte, and
+    // the separator after it, which is a tab or the next code.
+    uint8_t last = length > 0 ? name[length - 1] : '\n';
+    for (; start + length + 17 <= end; start += 16) {
+        const uint8_t *feed = text + start;
+        vector found = (vector)((load(feed) == '\n') & (load(feed + length) == last)
+            & ((vector)(load(feed + length + 1) - '\t') < 2));
+        halves lanes = (halves)found;
+        if ((lanes[0] | lanes[1]) == 0) continue;
+        for (int lane = 0; lane < 16; lane++)
+            if (found[lane] && has_name(feed + lane + 1, name, length)) return start + lane + 1;
+    }
+    for (; start + length + 1 < end; start++)
+        if (text[start] == '\n' && has_name(text + start + 1, name, length)) return start + 1;
+    return -1;
+}

@@ -1,0 +1,16 @@
+// Searches in the text of a collection, which has one element on each line. They are written in C
+// so that they are optimised in a debug build too.
+#pragma once
+#include <stddef.h>
+#include <stdint.h>
+
+/// Returns how often `byte` occurs between the offsets `start` and `end`.
+ptrdiff_t grepvine_count_byte(const uint8_t *text, ptrdiff_t start, ptrdiff_t end, uint8_t byte);
+
+/// Returns the offset just past `count` lines from `start`, or `end` if there are fewer.
+ptrdiff_t grepvine_skip_lines(const uint8_t *text, ptrdiff_t start, ptrdiff_t end, ptrdiff_t count);
+
+/// Returns the offset of the first line that begins with `name` and a tab or a line feed, or -1.
+/// `start` must be the beginning of a line.
+ptrdiff_t grepvine_find_line(
+    const uint8_t *text, ptrdiff_t start, ptrdiff_t end, const uint8_t *name, ptrdiff_t length);

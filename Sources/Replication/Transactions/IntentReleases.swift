@@ -1,0 +1,76 @@
+import GrepvineDistCore
+
+/// The intents that finished attempts of transactions have yet to release. A large transaction
+/// releases them in steps, so that neither its node nor the replicas stall.
+struct IntentReleases {
+    private struct Attempt: Sendable {
+        var keys: ArraySlice<Key>
+        let ballots: [Key: Version]
+        /// The keys whose writes release their intents.
+        let written: Set<Key>
+        let commit: CommitRecord.ID?
+        let willRetry: Bool
+    }
+
+    private var attempts: [Attempt] = []
+
+    var isEmpty: Bool { attempts.isEmpty }
+
+    /// Releases the first intents of an attempt, and keeps the others for `advance`.
+    mutating func begin(
+        _ run: RunningTransaction, willRetry: Bool, _ commitIDs: inout CommitIDPool,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard !run.ballots.isEmpty else { return }
+        // If the replicas reject the write of a single-key transaction, its intent remains.
+        let hasWritten = run.isCommitted || run.stage == .writing && run.failure == nil
+        var attempt = Attempt(
+            keys: run.readKeys[...], ballots: run.ballots,
+            written: hasWritten ? run.writes.keys : [],
+            commit: run.commit, willRetry: willRetry)
+        repeat {
+            guard Self.step(&attempt, &commitIDs, &context, &replica) else { return }
+        } while context.isSoleOwner
+        if attempts.isEmpty { context.schedule(.intentReleases, after: .milliseconds(1)) }
+        attempts.append(attempt)
+    }
+
+    /// Performs the next step of the oldest attempt.
+    mutating func advance(
+        _ commitIDs: inout CommitIDPool, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard !attempts.isEmpty else { return }
+        if !Self.step(&attempts[0], &commitIDs, &context, &replica) {
+            context.effects.append(.discard(attempts.removeFirst()))
+        }
+        if !attempts.isEmpty { context.schedule(.intentReleases, after: .milliseconds(1)) }
+    }
+
+    /// Returns whether intents are left.
+    private static func step(
+        _ attempt: inout Attempt, _ commitIDs: inout CommitIDPool, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        for key in attempt.keys.takeStep(keys: context.stepKeys, size: { $0.bytes.count })
+        where !attempt.written.contains(key) {
+            replica.releaseEverywhere(
+                attempt.ballots[key], on: key, willRetry: attempt.willRetry, &context)
+        }
+        guard let commit = attempt.commit else { return !attempt.keys.isEmpty }
+        guard attempt.keys.isEmpty else {
+            context.reportProgress(of: commit)
+            return true
+        }
+        commitIDs.release(commit.index)
+        return false
+    }
+}
+
+extension NodeContext {
+    /// Keeps the replicas from taking the intents of a large transaction for abandoned.
+    mutating func reportProgress(of commit: CommitRecord.ID) {
+        for member in topology?.members ?? [] where !isSoleOwner {
+            _ = send(TransactionProgressMessage(commit), 0, to: member.id)
+        }
+    }
+}
