@@ -132,8 +132,8 @@ def report_costs(options, clusters, goals):
         "CPU time of all three servers per command, its multiple of Valkey's, and commands/s",
         ["", "pipeline", *(f"{name} us" for name in clusters), *(f"{name} x" for name in ratios),
          *(f"{name} /s" for name in clusters)], table)
-    goals.at_most("geometric mean of the cost", statistics.geometric_mean(ratios["grepvine"]), 2.3)
-    goals.at_most("cost of the worst row", max(ratios["grepvine"]), 10)
+    goals.at_most("geometric mean of the cost", statistics.geometric_mean(ratios["grepvine"]), 1.5)
+    goals.at_most("cost of the worst row", max(ratios["grepvine"]), 5)
 
 
 def bytes_between_servers(cluster, client):
