@@ -1,10 +1,13 @@
 """Library calls that become one large block or one long script, with default client settings.
 
 Each function prepares the data, and returns the call. The call checks its own effect.
+
+    bulk_calls.py NAME PORT
 """
 
 import asyncio
 import functools
+import sys
 
 import bullmq
 import django
@@ -93,3 +96,7 @@ CALLS = {
     "RQ Queue.empty": (empty_queue, 50_000),
     "cacheops save": (save_with_dependents, 80_000),
 }
+
+if __name__ == "__main__":
+    prepare, size = CALLS[sys.argv[1]]
+    prepare(int(sys.argv[2]), size)()

@@ -6,22 +6,21 @@ import time
 
 import pytest
 
-from harness import Connection, ReplyError, call, encode
+from harness import ROOT, Connection, ReplyError, call, encode, installing, require
 
 
 @pytest.mark.slow
-@pytest.mark.pypi("applications")
 @pytest.mark.parametrize("node_count", [1, 3, 5])
 @pytest.mark.parametrize("name", ["BullMQ addBulk", "RQ Queue.empty", "cacheops save"])
-def test_bulk_call_succeeds_with_default_settings(cluster, name, node_count):
-    from bulk_calls import CALLS
-    prepare, size = CALLS[name]
-    prepare(cluster.start(node_count)[0].resp, size)()
+def test_bulk_call_succeeds_with_default_settings(new_cluster, name, node_count):
+    python = installing.environment("applications")
+    node = new_cluster().start(node_count)[0]
+    require(python, "-B", ROOT / "Tests/System/bulk_calls.py", name, node.resp, timeout=300)
 
 
 @pytest.mark.parametrize("node_count", [1, 3])
-def test_other_keys_are_served_until_an_endless_script_is_stopped(cluster, node_count):
-    node = cluster.start(node_count, "--script-time-limit", "2s")[0]
+def test_other_keys_are_served_until_an_endless_script_is_stopped(new_cluster, node_count):
+    node = new_cluster().start(node_count, "--script-time-limit", "2s")[0]
     with Connection(node.resp) as looping, Connection(node.resp) as other:
         script = "redis.call('SET', KEYS[1], 'written') while true do end"
         looping.socket.sendall(encode("EVAL", script, 1, "locked"))
@@ -34,8 +33,8 @@ def test_other_keys_are_served_until_an_endless_script_is_stopped(cluster, node_
     assert call(node.resp, "GET", "locked") is None
 
 
-def test_a_run_ends_whenever_its_connection_is_reset(cluster):
-    [node] = cluster.start(1, "--script-time-limit", "60s")
+def test_a_run_ends_whenever_its_connection_is_reset(new_cluster):
+    [node] = new_cluster().start(1, "--script-time-limit", "60s")
     for milliseconds in range(40):
         with Connection(node.resp) as connection:
             connection.socket.sendall(encode("EVAL", "while true do end", 2, "a", "b"))

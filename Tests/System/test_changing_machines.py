@@ -55,12 +55,13 @@ def test_a_stopped_node_leaves_unless_that_is_turned_off(new_cluster):
     assert second.metrics()["topology_members"] == 2
 
 
-def test_a_node_with_only_seeds_does_not_keep_the_others_from_forming(cluster):
+def test_a_node_with_only_seeds_does_not_keep_the_others_from_forming(new_cluster):
+    cluster = new_cluster()
     founders = cluster.create(3)
     for node in founders[:2]:
         cluster.launch(node)
-    cluster.add(1)
-    wait_until("the founders see it", lambda: founders[0].metrics()['members{state="alive"}'] == 3)
+    [joiner] = cluster.add(1)
+    wait_until("a founder sees it", lambda: f'"{joiner.name}"' in founders[0].log())
     cluster.launch(founders[2])
     cluster.await_members()
     assert founders[0].metrics()["topology_members"] == 4
