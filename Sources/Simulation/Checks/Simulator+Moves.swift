@@ -64,7 +64,11 @@ extension Simulator {
     func checkRemovals(from old: Topology, to new: Topology) {
         let removed = old.members.filter { new.member($0.id) == nil && $0.state != .leaving }
         guard !removed.isEmpty else { return }
-        for member in removed where machine(of: member.id)?.isInService == true {
+        // A cache does not let a leave wait for a member that is down but would return.
+        let isUrgent =
+            old.members.contains { $0.state == .leaving }
+            && machines.contains { $0.process?.node.context.areMembersDisposable == true }
+        for member in removed where !isUrgent && machine(of: member.id)?.isInService == true {
             violations.append("epoch \(new.epoch) removes \(member.name), which is not lost (M5)")
         }
         let reset = new.rebalance.resets.filter { old.rebalance.resets[$0] != $1 }
