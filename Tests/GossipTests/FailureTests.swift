@@ -173,7 +173,7 @@ struct FailureTests {
         for index in 0..<5 { #expect(network.eventKinds(about: 5, at: index) == [.left]) }
     }
 
-    @Test("all members hear of a leave although the process exits at once, and nobody passes it on")
+    @Test("a leave reaches all members directly, even if the process exits at once")
     func leaveAndExit() {
         var network = TestNetwork(seed: 12)
         network.form(12)

@@ -38,6 +38,7 @@ def test_a_run_ends_whenever_its_connection_is_reset(new_cluster):
     for milliseconds in range(40):
         with Connection(node.resp) as connection:
             connection.socket.sendall(encode("EVAL", "while true do end", 2, "a", "b"))
+            # The delay varies the stage of the run at which the reset arrives.
             time.sleep(milliseconds / 1000)
             no_linger = struct.pack("ii", 1, 0)
             connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, no_linger)

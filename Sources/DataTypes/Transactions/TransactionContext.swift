@@ -11,7 +11,7 @@ package struct TransactionContext: Sendable {
         case listing(KeySelection)
     }
 
-    /// What commands have done to a key.
+    /// The effects of commands on a key.
     package struct Effects: OptionSet, Sendable {
         /// A write has succeeded, and may have changed the value.
         package static let updated = Effects(rawValue: 1)

@@ -146,8 +146,8 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Announces that this node is leaving the cluster permanently. Every live member is told at
-    /// once, because the process may exit now, and so may the members that would pass the news on.
+    /// Announces that this node is leaving the cluster permanently. It notifies every live member
+    /// directly, because the process may exit now, and so may the members that would relay that.
     /// Gossip continues until `isDrained`.
     package mutating func leave(now: Instant, into effects: inout [GossipEffect]) {
         guard !hasLeft else { return }
