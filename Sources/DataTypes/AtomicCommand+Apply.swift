@@ -63,7 +63,7 @@ extension AtomicCommand {
         systemCommands + computeCommands + [
             .hidden(batchName, traits: .editsInPlace, batchHandler),
             .hidden(CollectionUpload.commandName, uploadHandler),
-            trimmedEntryRemoval,
+            trimmedEntryRemoval, blockingAttempt,
         ]
 
     /// Whether the command can modify the value. A write command may still turn out to change

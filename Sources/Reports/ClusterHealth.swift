@@ -38,15 +38,17 @@ package struct ClusterHealth: Sendable {
         problems = nodes.compactMap {
             $0.problem ?? $0.drift(from: version) ?? $0.expiredCertificate
         }
-        let ignoredFlags = nodes.flatMap { node in
-            node.settings.ignoredFlags.map { "\(node.member.name): \($0)" }
+        let reported = nodes.flatMap { node in
+            (node.settings.ignoredFlags + [node.health?.warning].compactMap { $0 }).map {
+                "\(node.member.name): \($0)"
+            }
         }
         let topology = memberList.topology
         warnings =
             memberList.nonMembers.map {
                 "\($0.name) at \($0.address) is not a member; grepvine topology shows"
                     + " whether it is waiting to join"
-            } + ignoredFlags + nodes.flatMap(\.certificateWarnings) + Self.rebalanceNotes(topology)
+            } + reported + nodes.flatMap(\.certificateWarnings) + Self.rebalanceNotes(topology)
         let copies = topology.targetCopies
         let alive = nodes.count { $0.member.liveness == .alive }
         title =
@@ -174,7 +176,7 @@ extension ClusterHealth.MemberHealth {
         json.member("recovering", member.recoveringPartitions)
         json.member("settings_version", settings.settingsVersion.map { Int(clamping: $0) })
         if let health {
-            json.members(of: health, except: ["problem", "memoryUses"])
+            json.members(of: health, except: ["problem", "warning", "memoryUses"])
             json.object("memory_use") { json in
                 for use in health.memoryUses { json.member(use.name, use.bytes) }
             }

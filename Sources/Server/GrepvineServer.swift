@@ -729,6 +729,10 @@ extension Server {
         case .keyring(let effect): perform(effect)
         case .peers(let peers): updatePeers(peers)
         case .dial(let peer): dial(peer)
+        case .reconnect(let peer):
+            if let session = links[peer]?.session.flatMap({ sessions[$0] }) {
+                closeSession(session)
+            }
         case .search(let task):
             if !searchThread.open(task) { node.handle(.searched(.rejection(task.id)), at: now) }
         case .searchNext(let id, let allowance): _ = searchThread.next(id, allowance: allowance)

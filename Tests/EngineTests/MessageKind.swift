@@ -327,11 +327,17 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     private static let keys = [
         MessageKind(
+            name: "projectedRead",
+            samples: [ProjectedReadMessage(AtomicCommand("hget", "field"), on: "a key").encoded()]
+        ) { ProjectedReadMessage(decoding: $0)?.encoded() },
+        MessageKind(
             name: "keys",
             samples: [
                 KeyspaceQueryMessage(.count(partitions)).encoded(),
-                KeyspaceQueryMessage(.page(cursor: 1 << 54, limit: 10), allowsStale: true)
-                    .encoded(),
+                KeyspaceQueryMessage(
+                    .page(cursor: 1 << 54, limit: 10, kind: nil, nil, partitions), allowsStale: true
+                )
+                .encoded(),
                 {
                     var query = StatisticsQuery(prefix: [1, 2])
                     let entry = KeyScope.Entry(pattern: KeyPattern([42]), databases: .all)
@@ -341,7 +347,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             ]
                 + [KeyPrefixes([[1], [2, 3]]), KeyPrefixes([]), nil].map {
                     KeyspaceQueryMessage(
-                        .prefixed(cursor: 7, limit: 10, kind: nil, $0, partitions),
+                        .page(cursor: 7, limit: 10, kind: nil, $0, partitions),
                         isForQuorum: $0 == nil
                     ).encoded()
                 }

@@ -65,8 +65,8 @@ struct MessageTests {
         }
         #expect(skips(GrepCancelMessage.self, size: 0))
         #expect(skips(GrepNextMessage.self, size: 8))
-        #expect(skips(PublishReplyMessage.self, size: 8))
-        #expect(skips(ClockReplyMessage.self, size: 24))
+        #expect(skips(PublishReplyMessage.self, size: 9))
+        #expect(skips(ClockReplyMessage.self, size: 40))
         #expect(!skips(FlushMessage.self, size: 8))
         #expect(!skips(HorizonProposeMessage.self, size: 10))
     }

@@ -42,9 +42,11 @@ struct TimeSliceTests {
 
     @Test("a blocked command that has been woken waits for a slice")
     func postponedProbe() {
-        let (blocked, writer) = (TestRedisClient(test), TestRedisClient(test, id: 10))
-        #expect(blocked.call("BLPOP", "l", "0").isEmpty)
-        #expect(writer.call("RPUSH", "l", "a") == ":1\r\n")
+        let blocked = TestRedisClient(test)
+        #expect(blocked.call("BLPOP", "l", "other", "0").isEmpty)
+        let push = Request.atomic(Key(Array("l".utf8)), AtomicCommand("rpush", "a"))
+        test.node.handle(
+            .request(push, RequestID(session: 1, number: 9), deadline: nil), at: test.now)
         test.node.context.slice.finish()
         test.advance(.milliseconds(20))
         #expect(blocked.proceed().isEmpty)

@@ -28,7 +28,7 @@ struct NodeStructureTests {
     private static let exempt = [
         "linkDown": [
             // These wait for requests that other components run, or check reachability themselves.
-            "ingest", "jobs", "access", "transactions", "orphanChunks",
+            "ingest", "jobs", "access", "transactions", "orphanChunks", "blocked",
             // These exchange messages periodically, and a lost one is repeated or times out.
             "tracker", "holders", "tombstoneGC", "clockSync", "register", "splitBrain",
         ],

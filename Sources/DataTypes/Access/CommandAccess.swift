@@ -37,7 +37,7 @@ package struct CommandAccess: Sendable {
     package struct Form: Sendable {
         package let rule: CommandRule
         package let traits: CommandTraits
-        let reach: Reach?
+        package let reach: Reach?
 
         init(
             _ name: String, _ categories: CommandCategories, _ traits: CommandTraits,

@@ -41,6 +41,9 @@ package struct CommandTraits: OptionSet, Sendable {
     /// The handler checks all limits before it changes the value, which is therefore not copied.
     static let editsInPlace = Self(rawValue: 1 << 27)
 
+    /// The blocking command waits only for its first key, and writes to the others.
+    package static let waitsForFirstKey = Self(rawValue: 1 << 28)
+
     // MARK: - Replies
 
     /// The reply can hold the entire value of each key.

@@ -21,14 +21,14 @@ extension TransactionContext {
         .multiKey(
             "brpoplpush", 4, (1, 2, 1), "list",
             "Like RPOPLPUSH, but blocks until an element is available.", blocking: .lastArgument,
-            access: (.readWrite, .write)
+            traits: .waitsForFirstKey, access: (.readWrite, .write)
         ) {
             (transaction, arguments) throws(CommandFailure) in
             try moveElement(&transaction, from: arguments[1], "rpop", to: arguments[2], "lpush")
         },
         .multiKey(
             "blmove", 6, (1, 2, 1), "list", "Like LMOVE, but blocks until an element is available.",
-            blocking: .lastArgument, access: (.readWrite, .write)
+            blocking: .lastArgument, traits: .waitsForFirstKey, access: (.readWrite, .write)
         ) { (transaction, arguments) throws(CommandFailure) in
             try moveElement(&transaction, arguments)
         },

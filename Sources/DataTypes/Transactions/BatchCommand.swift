@@ -23,6 +23,17 @@ extension Version {
 }
 
 extension AtomicCommand {
+    /// Whether this is a batch in which a SET has succeeded. Like a plain write, it then gives the
+    /// key a new version even if the value stays the same.
+    package func overwrites(replying reply: CommandReply) -> Bool {
+        zip(batchedCommands ?? [], reply.elements).contains {
+            switch $0.definition?.route {
+            case .set, .setWithTTL: $1 == .ok
+            default: false
+            }
+        }
+    }
+
     /// Runs several commands on one key atomically. The first argument is a precondition: empty for
     /// none, `-` if the key must not exist, the expected version, or a `VersionPrecondition`. Each
     /// command follows, preceded by its argument count. The reply is null if the condition fails.

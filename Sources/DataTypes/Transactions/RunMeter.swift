@@ -12,12 +12,14 @@ package struct RunMeter: Sendable {
     /// The size of the strings in the replies, and the memory that the replies take.
     private var replySize = 0
     private var replyFootprint = 0
+    /// The memory that the replies of earlier transactions of the run take.
+    private var earlierFootprint = 0
     /// The memory in bytes that the run may take without a reservation.
     package let allowance: Int
     private let maxGrowth: Int
     private let clock: (@Sendable () -> Int64)?
     private let start: Int64
-    private let maxNanoseconds: Int64
+    private var maxNanoseconds: Int64
     private var nanoseconds: Int64 = 0
 
     /// - Parameter clock: Returns nanoseconds. Without it, each step counts as 25 ns.
@@ -33,7 +35,15 @@ package struct RunMeter: Sendable {
     }
 
     package var time: Duration { .nanoseconds(nanoseconds) }
-    package var bytes: Int { max(0, growth) + replyFootprint }
+    package var bytes: Int { max(0, growth) + replyBytes }
+    package var replyBytes: Int { earlierFootprint + replyFootprint }
+
+    /// Renews the limits on time and replies for the next transaction of a group.
+    mutating func beginTransaction(time: Duration) {
+        maxNanoseconds = nanoseconds + time.wholeNanoseconds
+        (earlierFootprint, replySize, replyFootprint) = (replyBytes, 0, 0)
+        _ = spend(40)
+    }
 
     package mutating func exceed(_ limit: Limit) { exceeded = exceeded ?? limit }
 

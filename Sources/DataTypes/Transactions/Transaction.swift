@@ -15,8 +15,8 @@ package struct Transaction: Hashable, Sendable {
     package var watched: [Key: Version] = [:]
     /// The keys that have been listed for the transaction so far, as for KEYS or FLUSHDB.
     package var listings: [KeySelection: [Key]] = [:]
-    /// How long a blocking command such as BLPOP is retried while its reply is null. Nil runs it
-    /// once.
+    /// How long a blocking command such as BLPOP waits for data. One run of such a command replies
+    /// with an `EmptyResult` in place of null.
     package var blockTimeout: Duration?
     /// The database that the client selected. Scripts name its keys without the database prefix.
     package var database = 0
@@ -30,6 +30,11 @@ package struct Transaction: Hashable, Sendable {
     package var tracking = Tracking.none
     /// The memory in bytes for which the transaction has waited. It waits at most once.
     package var reservedBytes = 0
+    /// Whether the reply also waits for the local quorum of each key that is written (rule R4).
+    package var waitsForZone = false
+    /// The connection's next transactions, which may commit together with this one. If there are
+    /// any, the reply is an array with the replies of this one and of those that have run.
+    package var pipeline: [Transaction] = []
 
     package enum Tracking: Sendable { case none, writes, readsAndWrites }
 

@@ -104,6 +104,27 @@ package struct TransactionContext: Sendable {
         _ = add(key, value)
     }
 
+    /// Creates the context of a command on one key, whose value brings its own `ChunkCache`.
+    init(sharing value: StoredValue?, _ context: AtomicCommand.Context) {
+        self.init([:], context)
+        entries = [Entry(key: Key(context.key), original: value, value: value)]
+    }
+
+    /// Continues the run with the next transaction of a group. A key that has changed is written
+    /// even if that transaction restores its value, so that WATCH notices.
+    package mutating func begin(_ transaction: Transaction, microseconds: Int64, time: Duration) {
+        for position in entries.indices where entries[position].effects.contains(.updated) {
+            guard !entries[position].effects.contains(.overwritten) else { continue }
+            entries[position].effects.remove(.updated)
+            if entries[position].value != entries[position].original {
+                entries[position].effects.insert(.overwritten)
+            }
+        }
+        (database, isReadOnly) = (transaction.database, transaction.isReadOnly)
+        (permissions, context.microseconds) = (transaction.permissions, microseconds)
+        meter.beginTransaction(time: time)
+    }
+
     /// Performs a run that takes the keys and chunks that have not been read from `read`.
     package mutating func reading(
         _ read: LocalReader, during run: (inout TransactionContext) -> CommandReply

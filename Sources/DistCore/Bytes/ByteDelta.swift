@@ -78,6 +78,47 @@ package struct ByteDelta {
     }
 }
 
+/// A value as its difference from one version of a record, the *base*.
+package struct ValueDelta: Hashable, Sendable {
+    package let baseVersion: Version
+    /// The hash of the base's value. Without it, a damaged base would yield a record that differs
+    /// from the other replicas' under the same version.
+    package let baseHash: UInt64
+    /// The encoded `ByteDelta`.
+    package let encoded: [UInt8]
+
+    /// The largest ratio of the base's size to the value's. It keeps the work for a write
+    /// proportional to the size of the write.
+    package static let maxBaseRatio = 16
+    private static let maxSize = 64 << 10
+
+    package init(baseVersion: Version, baseHash: UInt64, encoded: [UInt8]) {
+        (self.baseVersion, self.baseHash, self.encoded) = (baseVersion, baseHash, encoded)
+    }
+
+    /// Returns nil if the delta would save less than half of the value, or be larger than 64 KiB.
+    ///
+    /// - Parameter overhead: The bytes that are needed to name the base.
+    package init?(_ value: RawSpan, against base: RawSpan, version: Version, overhead: Int) {
+        let maxSize = min(value.byteCount / 2, Self.maxSize) - overhead
+        guard base.byteCount <= value.byteCount * Self.maxBaseRatio,
+            let delta = ByteDelta(from: base, to: value, maxSize: maxSize)
+        else { return nil }
+        self.init(baseVersion: version, baseHash: Self.hash(of: base), encoded: delta.encoded)
+    }
+
+    package static func hash(of base: RawSpan) -> UInt64 { FastHash.hash(base, seed: 0) }
+
+    /// Returns the value; nil if `base` is another record or the delta is malformed.
+    package func applied(to base: Record) -> [UInt8]? {
+        var value = ByteWriter(capacity: base.value.count + encoded.count)
+        guard base.version == baseVersion, unsafe Self.hash(of: base.value.span.bytes) == baseHash,
+            unsafe ByteDelta.apply(encoded.span.bytes, to: base.value.span.bytes, into: &value)
+        else { return nil }
+        return value.bytes
+    }
+}
+
 /// The search for the place at which two texts agree again after a difference. It reads lines of
 /// both texts in turn until a line of one has been seen in the other, so its cost follows the size
 /// of the difference.

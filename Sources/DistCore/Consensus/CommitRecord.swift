@@ -29,24 +29,40 @@ package struct CommitRecord: Hashable, Sendable {
 
     /// The transaction. A part of a large commit record is stored under another key than `id.key`.
     package let id: ID
-    /// The records to write, with their final versions.
-    package let records: [Record]
+    /// The records to write, with their final versions. Those in `deltas` have no value.
+    package private(set) var records: [Record]
+    /// The values that are given as differences from the ones that the transaction has read.
+    package private(set) var deltas: [Key: ValueDelta] = [:]
 
-    package init(id: ID, records: [Record]) {
-        self.id = id
-        self.records = records
+    /// The flag in the length of an entry that has a delta.
+    private static let hasDelta: UInt32 = 1 << 31
+
+    package init(id: ID, records: [Record], deltas: [Key: ValueDelta] = [:]) {
+        (self.id, self.records) = (id, records)
+        for index in records.indices where !deltas.isEmpty {
+            guard let delta = deltas[records[index].key] else { continue }
+            self.deltas[records[index].key] = delta
+            self.records[index].value = []
+        }
     }
 
     /// Encodes the partition and index (8 bytes), the ballot, and each record in its stored form,
-    /// prefixed by a 4-byte length.
+    /// prefixed by a 4-byte length. A delta takes the place of its record's value, and the version
+    /// and hash of its base follow the record.
     package func encoded() -> [UInt8] {
-        let stored = records.map { $0.encoded() }
-        var bytes = ByteWriter(capacity: stored.reduce(24) { $0 + $1.count + 4 })
+        var bytes = ByteWriter(
+            capacity: records.reduce(24) { $0 + $1.key.bytes.count + $1.value.count + 52 })
         bytes.write(id.packed)
         bytes.write(id.ballot)
-        for record in stored {
-            bytes.write(UInt32(record.count))
-            bytes.write(raw: record)
+        for var record in records {
+            let delta = deltas[record.key]
+            if let delta { record.value = delta.encoded }
+            let stored = record.encoded()
+            bytes.write(UInt32(stored.count) | (delta == nil ? 0 : Self.hasDelta))
+            bytes.write(raw: stored)
+            guard let delta else { continue }
+            bytes.write(delta.baseVersion)
+            bytes.write(delta.baseHash)
         }
         return bytes.bytes
     }
@@ -56,14 +72,22 @@ package struct CommitRecord: Hashable, Sendable {
         guard let packed = reader.readUInt64(), let version = reader.readVersion(),
             let id = ID(packed: packed, ballot: version)
         else { return nil }
-        var records: [Record] = []
+        (self.id, records) = (id, [])
         while reader.remaining > 0 {
-            guard let count = reader.readUInt32(), let stored = reader.read(count: Int(count)),
-                let record = unsafe Record(decoding: Array(stored).span.bytes)
+            guard let count = reader.readUInt32(),
+                let stored = reader.read(count: Int(count & ~Self.hasDelta)),
+                var record = unsafe Record(decoding: Array(stored).span.bytes)
             else { return nil }
+            if count & Self.hasDelta != 0 {
+                guard let base = reader.readVersion(), let hash = reader.readUInt64() else {
+                    return nil
+                }
+                deltas[record.key] = ValueDelta(
+                    baseVersion: base, baseHash: hash, encoded: record.value)
+                record.value = []
+            }
             records.append(record)
         }
-        self.init(id: id, records: records)
     }
 }
 

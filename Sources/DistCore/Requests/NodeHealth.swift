@@ -2,6 +2,8 @@
 package struct NodeHealth: Hashable, Sendable, Codable {
     /// A description of the node's most severe problem; nil if it is healthy.
     package var problem: String?
+    /// A description of a condition that costs speed but needs no action, if any.
+    package var warning: String?
     /// Number of keys that have a value.
     package var keys = 0
     /// Bytes used by live records and indexes.

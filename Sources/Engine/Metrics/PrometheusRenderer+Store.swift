@@ -119,8 +119,12 @@ extension PrometheusRenderer {
         report.counter(
             "transactions_grouped_total",
             "Scripts, transactions and multi-key commands that shared the commit of an earlier "
-                + "one on the same key.",
+                + "one on the same key or connection.",
             metrics.transactionsGrouped)
+        report.counter(
+            "blocked_client_wakeups_total",
+            "Times that a blocked client has looked for data again because a key had changed.",
+            metrics.blockedClientWakeUps)
         report.counter(
             "transaction_long_runs_total",
             "Runs of scripts, transactions and multi-key commands on the worker thread.",

@@ -56,6 +56,8 @@ struct IncomingMessage {
             guard let (wantsValue, key) = ReadMessage.decode(body) else { throw Malformed() }
             node.replica.receiveRead(
                 of: key, prepare: nil, wantsValue: wantsValue, envelope, &node.context)
+        case .projectedRead:
+            node.replica.receive(try decode(ProjectedReadMessage.self), envelope, &node.context)
         case .readReply:
             node.reads.handleReadReply(
                 try decode(ReadReplyMessage.self).reply, of: request, from: sender, &node.context,

@@ -13,9 +13,11 @@ extension Node {
     /// Starts a Redis read on the fast path. Returns false, without side effects, if the caller
     /// must submit a `Request` instead.
     package mutating func begin(
-        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID
+        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
+        projection: AtomicCommand? = nil
     ) -> Bool {
-        canAcceptRequests && reads.begin(getting: key, hash, level: level, id, &context)
+        canAcceptRequests
+            && reads.begin(getting: key, hash, level: level, id, projection: projection, &context)
     }
 
     /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the
@@ -29,12 +31,17 @@ extension Node {
                 setting: key, hash, to: value, expiry: expiry, level: level, id, &context)
     }
 
-    /// Submits a write of one key. The caller has checked `canAcceptRequests` and must call
+    /// Submits a request on one key. The caller has checked `canAcceptRequests` and must call
     /// `endBatch`, which starts the Paxos rounds of all submitted commands together.
     ///
-    /// - Parameter isFollowed: Whether the connection's next command has the same key.
-    package mutating func submit(_ request: Request, _ id: RequestID, isFollowed: Bool) {
-        handleRequest(request, id, deadline: nil, isHeld: isFollowed)
+    /// - Parameters:
+    ///   - command: A plain read or write as an atomic command. The node may run that instead, in a
+    ///     batch or on another node, and the response is then `.atomic`.
+    ///   - isFollowed: Whether the connection's next command has the same key.
+    package mutating func submit(
+        _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil, isFollowed: Bool
+    ) {
+        handleRequest(request, id, as: command, deadline: nil, isHeld: isFollowed)
         dispatchEvents()
     }
 
@@ -43,8 +50,12 @@ extension Node {
     package mutating func run(_ transaction: Transaction, _ request: RequestID) {
         guard requireTopology(request) else { return }
         context.metrics.requests += 1
-        guard admit(.transaction(transaction, request), request) else { return }
-        transactions.run(transaction, request, &context, &replica)
+        if transaction.blockTimeout != nil {
+            guard context.requireClusterTime(request) else { return }
+            blocked.begin(transaction, request, &context)
+        } else if admit(.transaction(transaction, request), request) {
+            transactions.run(transaction, request, &context, &replica)
+        }
         dispatchEvents()
         startQueuedTransactions()
         resumeDeferredReads()
@@ -56,12 +67,12 @@ extension Node {
     }
 
     /// Number of clients that are waiting in a blocking command such as BLPOP.
-    package var blockedClients: Int { transactions.blockedCount }
+    package var blockedClients: Int { blocked.count }
 
     /// Unblocks a client as CLIENT UNBLOCK does, with a timeout reply or an error. Returns false if
     /// the client is not blocked.
     package mutating func unblock(_ session: UInt64, withError: Bool) -> Bool {
-        transactions.unblock(session, withError: withError, &context, &replica)
+        blocked.unblock(session, withError: withError, &tracker, &context)
     }
 
     /// Whether a FLUSHALL that starts now deletes only keys of database 0. Only a single node can

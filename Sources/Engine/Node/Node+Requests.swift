@@ -10,7 +10,8 @@ import GrepvineStorage
 extension Node {
     /// - Parameter isHeld: Whether a command on the same key follows, for which this one waits.
     mutating func handleRequest(
-        _ request: Request, _ id: RequestID, deadline: Duration?, isHeld: Bool = false
+        _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil, deadline: Duration?,
+        isHeld: Bool = false
     ) {
         switch request {
         case .grepNext, .grepCancel, .changesNext, .changesCancel, .invalidations: break
@@ -27,16 +28,18 @@ extension Node {
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key)
         guard
             context.replies.order.admit(
-                id.keyOrderTicket, request, id, deadline: end, hasClientDeadline: deadline != nil,
+                id.keyOrderTicket, request, id, as: command, deadline: end,
+                hasClientDeadline: deadline != nil,
                 isHeld: isHeld)
         else { return }
-        start(request, id, after: .zero, until: end)
+        start(request, id, as: command, after: .zero, until: end)
     }
 
     /// Starts the queued requests that no longer have to wait, because the previous request on the
     /// same connection and key has been replied to.
     mutating func startQueuedRequests() {
-        while let (next, written) = context.replies.order.takeReady() {
+        let deadline = context.operationDeadline
+        while let (next, written) = context.replies.order.takeReady(until: deadline) {
             guard context.now.instant < next.deadline else {
                 context.reply(.failure(Self.queueTimeout), to: next.id)
                 continue
@@ -45,9 +48,22 @@ extension Node {
             defer { context.enter(outer) }
             // `written` is the newest version that this connection wrote to the key. Only a read at
             // ONE needs it: a quorum read never returns an older version.
-            start(next.request, next.id, after: written, until: next.deadline)
+            let request = batchLeader(for: next) ?? next.request
+            start(request, next.id, as: next.command, after: written, until: next.deadline)
             dispatchEvents()
         }
+    }
+
+    /// Returns a plain read or write as an atomic command if enough requests wait behind it. A
+    /// batch takes up to three round trips, and a plain request one. Reads alone share a reply.
+    private func batchLeader(for next: PerKeySequencer.QueuedRequest) -> Request? {
+        guard let command = next.command, command.isBatchable, !context.isSoleOwner,
+            next.request.isAtQuorum(context.configuration), let key = next.request.orderedKey
+        else { return nil }
+        let waiting = context.replies.order.batchableCommands(
+            next.id.keyOrderTicket, atMost: 3, context.configuration)
+        let hasWrite = command.mayWrite || waiting.contains(where: \.mayWrite)
+        return waiting.count == 3 && hasWrite ? .atomic(key, command) : nil
     }
 
     /// Starts a single-key request.
@@ -55,28 +71,34 @@ extension Node {
     /// - Parameter written: The newest version that the same connection has just written to the
     ///   key. Reads return nothing older, even at ONE (rule R4).
     mutating func start(
-        _ request: Request, _ id: RequestID, after written: Version, until end: Instant
+        _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil,
+        after written: Version, until end: Instant
     ) {
         guard admit(.request(request, id, after: written, until: end), id) else { return }
-        execute(request, id, after: written, until: end)
+        execute(request, id, as: command, after: written, until: end)
     }
 
     /// Starts a single-key request whose reply has been admitted to the `MemoryBudget`.
     mutating func execute(
-        _ request: Request, _ id: RequestID, after written: Version, until end: Instant
+        _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil,
+        after written: Version, until end: Instant
     ) {
         switch request {
         case .get(let key, let level, let atLeast):
             guard validate(key, id) else { return }
             let others = context.replies.order.takeIdentical(id.keyOrderTicket, to: request)
             let level = level ?? context.configuration.readConsistency
-            if atLeast == nil, others.isEmpty, level == .quorum || written == .zero,
+            let isRemote = others.isEmpty && !context.isOwner(of: Partition(of: key))
+            let projection = isRemote && command.map(ReadExtent.init) != .all ? command : nil
+            if atLeast == nil, others.isEmpty, projection == nil,
+                level == .quorum || written == .zero,
                 reads.begin(key, level, id, until: end, &context, replica)
             {
                 return
             }
             reads.read(
-                key, level: level, atLeast: atLeast ?? written, purpose: .get(id, others),
+                key, level: level, atLeast: atLeast ?? written, projection: projection,
+                purpose: .get(id, others),
                 deadline: end, &context, &replica)
         case .trackedGet(let key, let atLeast):
             guard validate(key, id) else { return }
@@ -334,9 +356,7 @@ extension Node {
                 return context.reply(.failure(Failure(.overloaded, text)), to: id)
             }
         } else {
-            let delay = context.now.instant - waiter.since
-            context.replies.order.extendDeadlines(in: id.keyOrderTicket, by: delay)
-            end = end + delay
+            end = end + (context.now.instant - waiter.since)
         }
         execute(request, id, after: written, until: end)
     }
@@ -683,7 +703,7 @@ extension Node {
 
 /// Client-side caching for front ends.
 extension Node {
-    package var trackingClientCount: Int { tracker.clients.count }
+    package var trackingClientCount: Int { tracker.clientCount }
     package var trackedKeyCount: Int { tracker.table.count }
 
     /// Turns CLIENT TRACKING on for a Redis connection, or changes its options. The connection must

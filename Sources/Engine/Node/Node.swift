@@ -48,6 +48,8 @@ package struct Node: ~Copyable {
     /// The two sides of client-side caching: for this node's clients, and as an owner (rule I2).
     var tracker = KeyTracker()
     var holders = HolderTable()
+    /// Runs blocking commands, and wakes them when their keys change.
+    var blocked = BlockedClients()
     /// Coordinates DBSIZE and SCAN.
     package var keyspaceQueries = KeyspaceQueryCoordinator()
     /// Asks members for their status.
@@ -201,6 +203,7 @@ package struct Node: ~Copyable {
             context.replies.releaseChunkedReads(of: session)
             ingest.sessionClosed(session)
             keyspaceQueries.sessionClosed(session)
+            blocked.sessionClosed(session, &tracker, &context)
             transactions.sessionClosed(session, &context, &replica)
             pubSub.sessionClosed(session)
             tracker.sessionClosed(session, &context)
@@ -226,6 +229,7 @@ package struct Node: ~Copyable {
     package mutating func endBatch() {
         let hasBatched =
             isBatching || atomicCommands.proposer.hasReady || context.replies.order.hasReady
+            || transactions.hasReady
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
@@ -307,7 +311,6 @@ package struct Node: ~Copyable {
             atomicCommands.proposer.confirmLocalCopy(of: queue, &context, &replica)
         case .roundDue(let queue): startRound(of: queue)
         case .stepDue(let id): transactions.takeNextStep(id, &context, &replica)
-        case .probeDue(let id): transactions.resumeTransaction(id, &context, &replica)
         case .roundAccepted(let queue):
             atomicCommands.proposer.finishAcceptedRound(of: queue, &context, &replica)
         case .accept(let request): writes.write(request, &context, &replica)
@@ -331,7 +334,11 @@ package struct Node: ~Copyable {
             deliver(outcome, in: partition, for: purpose)
         case .rewritten(let version, let original):
             jobs.announce(RewriteTable.Rewrite(version: version, original: original), &context)
-        case .awaitedKeyWritten(let key): transactions.wakeBlockedClient(at: key, &context)
+        case .attempt where context.slice.isOver: context.postpone(event)
+        case .attempt(let transaction, let id):
+            transactions.run(transaction, id, &context, &replica)
+        case .attemptFinished(let id, let response):
+            blocked.finishAttempt(id, response, &tracker, &context)
         case .publish(let payload, let channel):
             pubSub.publish(payload, to: channel, nil, &context)
         case .publicationsDue: pubSub.resume(&context)
@@ -360,6 +367,11 @@ extension Node {
             transactions.run(id, reading: key, outcome, &context, &replica)
         case .commitPart(let id):
             promiseResolver.handleCommitPart(outcome, of: id, &context, &replica)
+        case .deltaBase(let id, let owner):
+            promiseResolver.handleDeltaBase(
+                outcome, of: key, from: owner, for: id, &context, &replica)
+        case .zone(.reply(let response, let id)): context.reply(response, to: id)
+        case .zone(.transaction(let id)): transactions.finishWrite(of: id, &context, &replica)
         case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, &context, &replica)
         case .trackedGet(let id):
             replica.countRead(of: key, outcome, &context)
@@ -409,6 +421,7 @@ extension Node {
         next = min(next, min(reads.nextWake(context), nextIngestStep))
         next = min(next, min(jobs.nextWake(context), atomicCommands.nextWake))
         next = min(next, min(recovery.nextWake, antiEntropy.nextWake))
+        next = min(next, blocked.nextWake(tracker, now: context.now.instant))
         next = min(next, journalService.nextWake(now: context.now.instant))
         next = min(next, min(writes.nextWake(context), rebalancer.nextWake))
         return min(next, min(nextMaintenance, replica.maintenance.nextSliceAt))
@@ -431,6 +444,7 @@ extension Node {
         }
         resumePostponed()
         atomicCommands.wake(&context, &replica)
+        blocked.wake(&tracker, &context)
         dispatchEvents()
         advanceIngest()
         reads.hedgeIfDue(&context, &replica)
@@ -492,7 +506,8 @@ extension Node {
         promiseResolver.tick(atomicCommands.proposer, &context, &replica)
         orphanChunks.tick(&context, &replica)
         replica.replyCache.expire(now: context.now.instant)
-        transactions.tick(&context, &replica)
+        transactions.tick(&context)
+        blocked.tick(&tracker, &context, replica)
         journalService.tick(&context, &replica)
         feeds.tick(&context)
         distributeChanges()

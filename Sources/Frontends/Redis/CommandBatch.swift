@@ -128,6 +128,8 @@ struct CommandBatch: ~Copyable {
         var error: RESPProtocolError?
         /// True if the input holds no further complete command.
         var isExhausted = false
+
+        var isValid: Bool { !isHTTP && limitViolation == nil && error == nil }
     }
 
     /// Parses up to `capacity` commands and prefetches their keys. An inline command forms its own
@@ -170,10 +172,6 @@ struct CommandBatch: ~Copyable {
                 }
                 if command.count > 0 { commands.append(parse(command, parsedBatch.length, node)) }
                 if isInline, !commands.isEmpty { break parsing }
-                // The commands after a script wait for its reply, and would be parsed again then.
-                if commands.last?.kind == .script, parsedBatch.length < bytes.count {
-                    break parsing
-                }
             }
         }
         if commands.count > 1, accessesStoreImmediately(readLevel, node) {

@@ -91,6 +91,18 @@ extension RedisConnection {
         guard case .atomic(.array(let replies), _) = response,
             let (plan, isSuppressed) = queue.pendingExec(number)
         else { return false }
+        // The replies to later commands may be in the queue already.
+        guard barrierRequest == number || number &+ 1 == queue.nextNumber else {
+            var array = IOBuffer()
+            array.appendArrayHeader(plan.steps.count)
+            for (step, reply) in zip(plan.steps, replies) {
+                record(step, node: &node)
+                encoder.append(reply, to: step, state.version, &array)
+            }
+            _ = queue.receive(.bytes(array.bytes), size: array.count, number)
+            flush(&output, node: &node)
+            return true
+        }
         // The array goes to the end of the queue, behind any messages that have arrived meanwhile.
         _ = queue.receive(.bytes([]), number)
         flush(&output, node: &node)
@@ -116,10 +128,7 @@ extension RedisConnection {
         let limit = output.count + queue.bytes + maxReplySize
         let oldTracking = state.tracking?.options
         for step in plan.steps {
-            recordCall(step.spec.number)
-            if commandStats.isMonitored, !step.spec.traits.contains(.skipMonitor) {
-                Self.withArguments(step.arguments) { feedMonitors($0, to: &node) }
-            }
+            record(step, node: &node)
             if output.count + queue.bytes > limit, step.spec.definition.route != .select {
                 let outcome = step.position == nil ? "was not executed" : "was executed"
                 reply(
@@ -147,6 +156,12 @@ extension RedisConnection {
         if state.tracking?.options != oldTracking, !plan.dataCommands.isEmpty {
             node.invalidateTrackedKeys(of: id)
         }
+    }
+
+    private func record(_ step: ExecPlan.Step, node: inout Node) {
+        recordCall(step.spec.number)
+        guard commandStats.isMonitored, !step.spec.traits.contains(.skipMonitor) else { return }
+        Self.withArguments(step.arguments) { feedMonitors($0, to: &node) }
     }
 
     /// Calls `body` with a queued command in the form that handlers take.

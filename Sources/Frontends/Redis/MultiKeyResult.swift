@@ -25,7 +25,7 @@ struct MultiKeyResult {
         }
         parts += 1
         switch response {
-        case .entry(_?): existed += 1
+        case .entry(_?), .atomic(.integer(1), _): existed += 1
         case .written(let receipt):
             existed += receipt.existed ? 1 : 0
             mayHaveWritten = true

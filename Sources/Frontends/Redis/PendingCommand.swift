@@ -15,8 +15,7 @@ struct PendingCommand {
         case delete
         /// Reads the key's current version for WATCH.
         case watch
-        /// Runs an atomic command on the key at argument index `key`. A script that turns out to
-        /// access other keys is rerun as a transaction.
+        /// Runs an atomic command on the key at argument index `key`.
         case atomic(AtomicCommand, key: Int)
         /// Runs a transaction over several keys.
         case transaction(Transaction)
@@ -39,9 +38,9 @@ struct PendingCommand {
     let requestCount: Int
     /// If true, the command starts after all earlier commands have completed, and later commands
     /// wait for its reply.
-    let isBarrier: Bool
+    var isBarrier: Bool
     /// If true, the command starts after all earlier commands have completed.
-    let waitsForEarlierCommands: Bool
+    var waitsForEarlierCommands: Bool
     var sentCount = 0
     /// The request number of the command's first request.
     var firstRequestNumber: UInt64 = 0
@@ -66,9 +65,37 @@ struct PendingCommand {
         self.waitsForEarlierCommands = isBarrier || waitsForEarlierCommands
     }
 
-    /// A transaction does not overlap with other commands of its client.
+    /// A transaction does not overlap with other commands of its client, except with the
+    /// transactions that commit together with it.
     init(_ transaction: Transaction, _ format: ReplyFormat = .commandReply) {
-        self.init(.transaction(transaction), format, isBarrier: true)
+        var isBarrier = transaction.blockTimeout != nil || !transaction.watched.isEmpty
+        if case .exec(let plan) = format, plan.steps.contains(where: \.usesHandler) {
+            isBarrier = true
+        }
+        self.init(.transaction(transaction), format, isBarrier: isBarrier)
+    }
+
+    /// Whether the command goes through the connection's `DeferredCommands`.
+    var isDeferred: Bool {
+        switch requestKind {
+        case .transaction, .publish: !isBarrier
+        default: false
+        }
+    }
+
+    /// Each request of a plain read or write as an atomic command with the same reply; nil if there
+    /// is none.
+    func atomicForm(_ arguments: RESPArguments) -> AtomicCommand? {
+        switch (requestKind, format) {
+        case (.get, .readCommand(let command, _)): return command
+        case (.get, .existingCount): return AtomicCommand("exists")
+        case (.get, .values): return nil
+        case (.get, _), (.set, _), (.delete, _):
+            guard requestCount == 1, let definition = CommandDefinition.named(Array(arguments[0]))
+            else { return nil }
+            return AtomicCommand(named: definition.nameBytes, arguments)
+        default: return nil
+        }
     }
 
     /// Marks the command as failed if request `number` is one of its own.

@@ -79,7 +79,8 @@ extension RedisConnection {
         guard !keys.isEmpty else { return finish(flush, .atomic(.ok, .zero), node: &node) }
         flush.deletingCount = keys.count
         databaseFlush = flush
-        node.run(onBehalfOfClient(Transaction(.command([Array("del".utf8)] + keys))), request)
+        let delete = onBehalfOfClient(Transaction(.command([Array("del".utf8)] + keys)), node)
+        node.run(delete, request)
     }
 
     private func finish(_ flush: DatabaseFlush, _ response: Response, node: inout Node) {

@@ -52,13 +52,9 @@ package final class RedisConnection {
     @exclusivity(unchecked) var barrierRequest: UInt64?
     /// Whether `ClientReplies.holdChunkedReads` has been called for this connection.
     @exclusivity(unchecked) private var holdsChunkedReads = false
-    /// The request number of the latest PUBLISH or SPUBLISH.
-    private var lastPublish: UInt64?
+    @exclusivity(unchecked) private(set) var deferred = DeferredCommands()
     /// Scripts and transactions in flight, by request number.
     @exclusivity(unchecked) var transactions: [UInt64: Transaction] = [:]
-    /// The script that is in flight as an atomic command, if any.
-    @exclusivity(unchecked) private var singleKeyScript:
-        (number: UInt64, key: Key, command: AtomicCommand)?
     /// The keys that each running scan has collected, by request number.
     @exclusivity(unchecked) var keyCollectors: [UInt64: KeyCollector] = [:]
     @exclusivity(unchecked) var databaseFlush: DatabaseFlush?
@@ -112,7 +108,12 @@ package final class RedisConnection {
         (lastInputTime, lastActivityTime) = (now, now)
     }
 
+    /// Whether `receive` has anything to do: execute more input, or start a deferred command.
     package var wantsInput: Bool {
+        deferred.isEmpty ? acceptsCommands : !isClosing && !isThrottled && deferred.isReady(queue)
+    }
+
+    private var acceptsCommands: Bool {
         !isClosing && !isThrottled && queue.hasCapacity && !isWaitingForBarrier
             && !coldValueWait.isWaiting
             && (pendingCommand?.waitsForEarlierCommands != true || queue.isEmpty)
@@ -131,7 +132,7 @@ package final class RedisConnection {
     package var isIdle: Bool { queue.isEmpty && pendingCommand == nil && !coldValueWait.isWaiting }
 
     /// True if a command has started but is not fully submitted.
-    package var isMidCommand: Bool { pendingCommand != nil }
+    package var isMidCommand: Bool { pendingCommand != nil || deferred.hasUnsubmitted }
 
     /// True while a GREP is running. A client that half-closes its connection may have stopped
     /// waiting for the reply, while the search still occupies other nodes.
@@ -150,7 +151,8 @@ package final class RedisConnection {
         _ input: borrowing IOBuffer, node: borrowing Node, output: borrowing IOBuffer,
         into prefetches: inout [RecordStore.Prefetch]
     ) -> Bool {
-        guard input.count <= Self.maxPreparedInput, wantsInput, caller.isAuthenticated,
+        guard input.count <= Self.maxPreparedInput, acceptsCommands, deferred.isEmpty,
+            caller.isAuthenticated,
             !output.isBacklogged,
             pendingCommand == nil, !batch.isSkipping
         else { return false }
@@ -166,10 +168,19 @@ package final class RedisConnection {
         readTime = coldValueWait.readTime(now: node.now.instant)
         (isThrottled, queue.maxBytes) = (false, 8 * output.highWaterMark)
         if !hasCaller { openCaller(node: &node) }
-        if isMidCommand, !resumePendingCommand(&input, node: &node, output: &output) { return }
-        var ahead = batch.takePrepared(if: wantsInput && !output.isBacklogged)
+        repeat {
+            executeCommands(&input, node: &node, output: &output)
+        } while !deferred.isEmpty && startDeferredCommands(node: &node, output: output)
+    }
+
+    private func executeCommands(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer)
+    {
+        guard resumePendingCommand(&input, node: &node, output: &output) else { return }
+        var ahead = batch.takePrepared(if: acceptsCommands && !output.isBacklogged)
         var batches = 0
-        while wantsInput, !output.isBacklogged {
+        while acceptsCommands, !output.isBacklogged {
+            // An inline command cannot be parsed twice.
+            if !deferred.isEmpty, input.readable.first != UInt8(ascii: "*") { return }
             if output.count >= Self.maxOutputBeforeLogin, !caller.isAuthenticated {
                 isClosing = true
                 return
@@ -187,6 +198,7 @@ package final class RedisConnection {
             var consumed = 0
             for (position, parsed) in batch.commands.enumerated()
             where !isClosing && !output.isBacklogged {
+                guard deferred.isEmpty || mayFollowDeferredCommands(parsed) else { break }
                 if parsed.kind != .get, parsed.kind != .set {
                     node.isBatching =
                         position + 1 < batch.commands.count
@@ -205,7 +217,11 @@ package final class RedisConnection {
                 consumed = parsed.end
                 if prefixedCommand.encoded != nil || isWaitingForBarrier { break }
             }
-            let isBatchDone = isClosing || consumed == batch.commands.last?.end ?? 0
+            // An error in the input may close the connection, so it waits for deferred commands.
+            let isBatchDone =
+                isClosing
+                || consumed == batch.commands.last?.end ?? 0
+                    && (deferred.isEmpty || parsedBatch.isValid)
             batch.finish()
             if let command = prefixedCommand.encoded {
                 prefixedCommand.encoded = nil
@@ -288,7 +304,7 @@ package final class RedisConnection {
     /// Executes a command on the fast path if possible, otherwise through the command table.
     @inline(__always)
     private func execute(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) {
-        if !needsGeneralPath, !commandStats.isMonitored,
+        if !needsGeneralPath, !commandStats.isMonitored, !deferred.hasTransactions,
             caller.isUnrestricted || mayTakeFastPath(parsed),
             executeFastPath(parsed, node: &node, output: &output)
         {
@@ -433,6 +449,7 @@ package final class RedisConnection {
         guard isBlocked || isMidCommand else { return }
         (pendingCommand, barrierRequest) = (nil, nil)
         (transactions, keyCollectors, databaseFlush) = ([:], [:], nil)
+        deferred = DeferredCommands()
         queue.removeAll()
         node.handle(.sessionClosed(id), at: node.now)
     }
@@ -577,7 +594,14 @@ extension RedisConnection {
             hashKeys(hashed, of: arguments, node)
         }
         let hash = readKeys[index - hashed.lowerBound].hash
-        guard let size = beginRead(arguments[index + 1], hash, node: &node) else { return false }
+        var projection: AtomicCommand?
+        if !node.context.isOwner(of: hash.partition), let read = command.atomicForm(arguments),
+            ReadExtent(of: read) != .all
+        {
+            projection = read
+        }
+        guard let size = beginRead(arguments[index + 1], hash, projection: projection, node: &node)
+        else { return false }
         queue.append(
             command.format, state.version, isLast: index + 1 == command.requestCount, size: size)
         return true
@@ -586,13 +610,15 @@ extension RedisConnection {
     /// Starts the read for the next entry of the reply queue, and returns the expected size of its
     /// value. Returns nil, without side effects, if the fast path does not take the read.
     @inline(__always)
-    private func beginRead(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, node: inout Node) -> Int?
-    {
+    private func beginRead(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, projection: AtomicCommand? = nil,
+        node: inout Node
+    ) -> Int? {
         let size = node.expectedBytes(key, hash)
         guard size < node.context.budget.minLargeSize,
             node.begin(
                 getting: key, hash, level: state.readLevel,
-                RequestID(session: id, number: queue.nextNumber))
+                RequestID(session: id, number: queue.nextNumber), projection: projection)
         else { return nil }
         return size
     }
@@ -677,7 +703,10 @@ extension RedisConnection {
             guard count == 2 else { return false }
             let size = node.expectedBytes(arguments[1], parsed.hash)
             enqueue(parsed.command, write.number, .existingCount, size: size, node: &node)
-            node.submit(.delete(Key(Array(arguments[1])), state.writeLevel), id, isFollowed: false)
+            let isIdle = node.isKeyIdle(arguments[1], for: self.id)
+            node.submit(
+                .delete(Key(Array(arguments[1])), state.writeLevel), id,
+                as: isIdle ? nil : AtomicCommand([write.name]), isFollowed: false)
             return true
         }
         let command = AtomicCommand(named: write.name, arguments)
@@ -694,7 +723,9 @@ extension RedisConnection {
         enqueue(parsed.command, write.number, format, size: max(command.size, stored), node: &node)
         // `isBatching` is not updated for SET.
         let isFollowed = node.isBatching && parsed.kind != .set
-        node.submit(.atomic(key, command), id, isFollowed: isFollowed)
+        let request = Request.atomic(key, command)
+        waitForZone(after: request, id, node: &node)
+        node.submit(request, id, isFollowed: isFollowed)
         return true
     }
 }
@@ -723,6 +754,12 @@ extension RedisConnection {
     ) {
         var pendingCommand = pendingCommand
         pendingCommand.firstRequestNumber = queue.nextNumber
+        if case .transaction = pendingCommand.requestKind, !mayDefer {
+            pendingCommand.isBarrier = true
+        }
+        if pendingCommand.isBarrier || deferred.hasTransactions && !pendingCommand.isDeferred {
+            pendingCommand.waitsForEarlierCommands = true
+        }
         if !begin(&pendingCommand, arguments, node: &node, output: output) {
             self.pendingCommand = pendingCommand
         }
@@ -772,7 +809,8 @@ extension RedisConnection {
         }
         var hashed = 0..<0
         let mustYield =
-            node.context.slice.isOver && !isQuick(pendingCommand, arguments, node)
+            node.context.slice.isOver && !pendingCommand.isDeferred
+            && !isQuick(pendingCommand, arguments, node)
             || node.pubSub.isBacklogged && mayPublish(pendingCommand)
         while pendingCommand.sentCount < pendingCommand.requestCount {
             if pendingCommand.hasFailed {
@@ -782,7 +820,10 @@ extension RedisConnection {
             guard queue.hasCapacity, !output.isBacklogged else {
                 return false
             }
-            guard !mustWaitForEarlierCommands(pendingCommand) else { return false }
+            guard
+                !pendingCommand.waitsForEarlierCommands || pendingCommand.sentCount > 0
+                    || queue.isEmpty
+            else { return false }
             guard node.canAcceptRequests, !mustYield else {
                 isThrottled = true
                 return false
@@ -808,15 +849,16 @@ extension RedisConnection {
                 queue.append(pendingCommand.format, state.version)
                 node.handle(.request(.grep(query), id, deadline: timeout), at: node.now)
             case .publish(let prefix):
-                lastPublish = id.number
-                queue.append(pendingCommand.format, state.version)
-                node.pubSub.publish(
-                    Array(arguments[2]), to: prefix + Array(arguments[1]), id, &node.context)
-            case .transaction(let transaction):
-                let transaction = onBehalfOfClient(transaction)
+                let (channel, payload) = (prefix + Array(arguments[1]), Array(arguments[2]))
+                publish(payload, to: channel, pendingCommand.format, node: &node, output: output)
+            case .transaction(let transaction) where pendingCommand.isBarrier:
+                let transaction = onBehalfOfClient(transaction, node)
                 transactions[id.number] = transaction
                 queue.append(pendingCommand.format, state.version)
                 node.run(transaction, id)
+            case .transaction(let transaction):
+                let work = DeferredCommands.Work.transaction(onBehalfOfClient(transaction, node))
+                add(work, pendingCommand.format, size: transaction.size)
             case .flushDatabase:
                 queue.append(pendingCommand.format, state.version)
                 beginFlush(id, node: &node)
@@ -835,11 +877,16 @@ extension RedisConnection {
                         node.context.replies.sessionsWithoutDeadlines.insert(self.id)
                         if node.isKeyIdle(arguments[1], for: self.id) { size = max(size, work) }
                     }
-                    if command.isScript { singleKeyScript = (id.number, key, command) }
                 }
                 queue.append(
                     pendingCommand.format, state.version,
                     isLast: pendingCommand.sentCount == pendingCommand.requestCount, size: size)
+                waitForZone(after: request, id, node: &node)
+                if state.tracking == nil, let command = pendingCommand.atomicForm(arguments) {
+                    node.submit(request, id, as: command, isFollowed: false)
+                    if !node.isBatching { node.endBatch() }
+                    continue
+                }
                 if state.tracking != nil { request = tracked(request, id, node: &node) }
                 node.handle(.request(request, id, deadline: nil), at: node.now)
             }
@@ -871,25 +918,28 @@ extension RedisConnection {
         }
     }
 
-    /// Returns the transaction with the client's rights and its tracking of keys.
-    func onBehalfOfClient(_ transaction: Transaction) -> Transaction {
+    private func writesAtLocalQuorum(_ node: borrowing Node) -> Bool {
+        state.writeLevel ?? node.context.configuration.writeConsistency == .localQuorum
+    }
+
+    /// Makes an atomic command at LOCAL_QUORUM visible to the connection's next read (rule R4).
+    func waitForZone(after request: Request, _ id: RequestID, node: inout Node) {
+        guard writesAtLocalQuorum(node), case .atomic(let key, let command) = request,
+            command.mayWrite
+        else { return }
+        node.context.waitForZone(of: key, beforeReplyingTo: id)
+    }
+
+    /// Returns the transaction with the client's rights, its level and its tracking of keys.
+    func onBehalfOfClient(_ transaction: Transaction, _ node: borrowing Node) -> Transaction {
         var transaction = transaction
+        transaction.waitsForZone = writesAtLocalQuorum(node)
         transaction.permissions = TransactionPermissions(
             user: caller.name, rights: caller.permissions)
         if state.tracking != nil {
             transaction.tracking = state.cachesReply ? .readsAndWrites : .writes
         }
         return transaction
-    }
-
-    private func mustWaitForEarlierCommands(_ command: PendingCommand) -> Bool {
-        guard command.waitsForEarlierCommands, command.sentCount == 0, !queue.isEmpty else {
-            return false
-        }
-        // Consecutive messages are pipelined. The previous one has already waited for the commands
-        // before it, and each peer receives messages in the order in which they were sent.
-        guard case .publish = command.requestKind else { return true }
-        return lastPublish != queue.nextNumber &- 1
     }
 
     /// Builds request `index` of a command. Also returns the number of bytes that it is expected to
@@ -1020,20 +1070,6 @@ extension RedisConnection {
         requestPage(for: collector, from: 0, RequestID(session: id, number: number), &node)
     }
 
-    /// Resubmits request `number` as a transaction if it is a single-key script that its proposer
-    /// has declined. Returns false if the response is final.
-    private func continueScript(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
-        guard singleKeyScript?.number == number, let (_, key, command) = singleKeyScript.take(),
-            case .atomic(.error(_, .needsTransaction), _) = response
-        else { return false }
-        let arguments = Array(command.arguments[2...])
-        let script = Transaction(
-            .script(command.arguments[1], keys: [key.bytes], arguments: arguments))
-        transactions[number] = script
-        node.run(script, RequestID(session: id, number: number))
-        return true
-    }
-
     /// Retries a read as an atomic command if it needs chunks that `entry` does not contain, as
     /// happens just after a collection was split into chunks. Returns true if it retried.
     private func retryIfChunked(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
@@ -1085,6 +1121,104 @@ extension RedisConnection {
     }
 }
 
+/// Starts the connection's `DeferredCommands`, and receives their responses.
+extension RedisConnection {
+    private static let multiNumber = RESPCommandSpec.number(of: "multi")
+
+    /// Whether transactions may be pipelined. Push messages could not keep their place among them.
+    var mayDefer: Bool { state.tracking == nil && !state.isSubscribed }
+
+    /// Whether a command can be executed before the deferred ones have finished. One that changes
+    /// or reports the state of the connection cannot.
+    private func mayFollowDeferredCommands(_ parsed: ParsedCommand) -> Bool {
+        guard parsed.kind == .other else { return true }
+        guard let spec = RESPCommandSpec.named(batch[parsed.command, 0]) else { return false }
+        let definition = spec.definition
+        return spec.number == Self.multiNumber || spec.traits.contains(.runsQueue)
+            || definition.traits.contains(.publishes)
+            || definition.runsInTransaction && definition.access.command.reach == nil
+    }
+
+    private func add(_ work: DeferredCommands.Work, _ format: ReplyFormat, size: Int) {
+        deferred.append(work, number: queue.nextNumber, size: size)
+        queue.append(format, state.version, size: size)
+    }
+
+    /// Publishes a message after the earlier commands, as part of their pipeline if they have one.
+    private func publish(
+        _ payload: [UInt8], to channel: [UInt8], _ format: ReplyFormat, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        let size = channel.count + payload.count
+        guard !deferred.hasTransactions else {
+            let command = [CommandDefinition.publish.nameBytes, channel, payload]
+            return add(.transaction(Transaction(.command(command))), format, size: size)
+        }
+        add(.publish(channel: channel, payload: payload), format, size: size)
+        _ = startDeferredCommands(node: &node, output: output)
+    }
+
+    /// Starts the commands whose turn has come. Returns true if it has sent the last of them, so
+    /// that any command may follow.
+    private func startDeferredCommands(node: inout Node, output: borrowing IOBuffer) -> Bool {
+        while !isClosing, !output.isBacklogged, deferred.isReady(queue) {
+            guard node.canAcceptRequests, !node.pubSub.isBacklogged, !node.context.slice.isOver
+            else {
+                isThrottled = true
+                return false
+            }
+            let (number, work) = deferred.start()
+            let request = RequestID(session: id, number: number)
+            let outer = node.context.enter(node.context.spans.span(of: request))
+            defer { node.context.enter(outer) }
+            switch work {
+            case .publish(let channel, let payload):
+                node.pubSub.publish(payload, to: channel, request, &node.context)
+                if deferred.isEmpty { return true }
+            case .transaction(let transaction):
+                transactions[number] = transaction
+                guard let script = transaction.asAtomicCommand else {
+                    node.run(transaction, request)
+                    continue
+                }
+                waitForZone(after: script, request, node: &node)
+                node.submit(script, request, isFollowed: false)
+            }
+        }
+        return false
+    }
+
+    private func finishDeferredCommands(
+        with response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
+    ) {
+        if case .atomic(.error(_, .needsTransaction), _) = response,
+            let script = transactions[number]
+        {
+            return node.run(script, RequestID(session: id, number: number))
+        }
+        transactions[number] = nil
+        for (number, response) in deferred.finish(with: response)
+        where !finishExec(response, number, node: &node, output: &output) {
+            _ = queue.receive(.response(response), size: response.valueBytes, number)
+        }
+        flush(&output, node: &node)
+    }
+}
+
+extension Transaction {
+    private static let evalName = Array(AtomicCommand.scriptName.utf8)
+
+    /// A single script on one key as an atomic command, which the key's proposer batches with those
+    /// of all nodes. That node knows neither the caller's rights nor its database. It declines a
+    /// script that needs more than the key.
+    fileprivate var asAtomicCommand: Request? {
+        guard case .script(let text, let keys, let arguments) = body, pipeline.isEmpty,
+            keys.count == 1, database == 0, !isReadOnly, permissions == nil, Key.isValid(keys[0])
+        else { return nil }
+        return .atomic(Key(keys[0]), AtomicCommand([Self.evalName, text] + arguments))
+    }
+}
+
 /// Receives responses and push messages, and writes replies in the order of their commands.
 extension RedisConnection {
     /// Writes a reply immediately, or queues it if earlier commands are still waiting.
@@ -1129,7 +1263,9 @@ extension RedisConnection {
             }
         default: break
         }
-        if continueScript(response, number, node: &node) { return }
+        if deferred.running == number {
+            return finishDeferredCommands(with: response, number, node: &node, output: &output)
+        }
         if databaseFlush?.number == number { return continueFlush(after: response, node: &node) }
         if !transactions.isEmpty {
             transactions[number] = nil
@@ -1206,6 +1342,7 @@ extension RedisConnection {
             return true
         }
         isClosing = true
+        if deferred.hasUnsubmitted { discardReplies() }
         return false
     }
 
@@ -1391,7 +1528,7 @@ extension RedisConnection {
     private func abortReply(_ failure: Failure, node: inout Node) {
         node.context.warn(
             "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
-        pendingCommand = nil
+        (pendingCommand, deferred) = (nil, DeferredCommands())
         isClosing = true
         queue.removeAll()
     }
@@ -1403,7 +1540,7 @@ extension RedisConnection {
         let transaction = (state.multiState?.footprint ?? 0) + (state.watched?.bytes ?? 0)
         return SessionMemory(
             requests: transaction + state.subscribedBytes + queue.resultBytes
-                + batch.footprint,
+                + batch.footprint + deferred.bytes,
             replies: queue.encodedBytes + deferredPushes.count, shared: queue.sharedBytes)
     }
 
@@ -1416,7 +1553,10 @@ extension RedisConnection {
     }
 
     /// Releases the queued replies, because the connection is closed.
-    package func discardReplies() { queue.removeAll() }
+    package func discardReplies() {
+        deferred = DeferredCommands()
+        queue.removeAll()
+    }
 
     /// Releases the memory that was allocated for commands with many arguments. Call this when the
     /// connection is idle.

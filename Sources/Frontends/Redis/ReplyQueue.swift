@@ -233,6 +233,14 @@ struct ReplyQueue {
         return head + Int(position)
     }
 
+    /// Whether all requests in a range of numbers have their results.
+    func hasResults(from start: UInt64, before end: UInt64) -> Bool {
+        let first = head + Int(max(start, headNumber) - headNumber)
+        return parts[..<(head + Int(end - headNumber))].dropFirst(first).allSatisfy {
+            $0.result != nil
+        }
+    }
+
     /// Returns the reply buffer of request `number` if it is a running GREP.
     func pendingGrep(_ number: UInt64) -> GrepReplyBuffer? {
         guard let index = index(of: number), case .grep(let grep) = parts[index].format else {

@@ -8,12 +8,9 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
 
     enum Query: Equatable {
         case count(PartitionSet)
-        /// Lists about `limit` keys from `cursor`, which also identifies the partition. `kind`
-        /// filters by value type.
-        case page(cursor: UInt64, limit: UInt32, kind: UInt8? = nil)
         /// Lists about `limit` keys with the prefixes, if any, in those partitions, from `cursor`.
         /// The reply's cursor is 0 if no key is left.
-        case prefixed(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes?, PartitionSet)
+        case page(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes?, PartitionSet)
         /// Takes one step of `LocalKeyTotals`. The reply's cursor is 0 if no key is left.
         /// Without partitions, it asks for the hot keys instead.
         case totals(cursor: UInt64, StatisticsQuery, PartitionSet)
@@ -21,9 +18,8 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         /// The partitions that the receiver must be able to serve.
         var partitions: [Partition] {
             switch self {
-            case .count(let partitions), .prefixed(_, _, _, _, let partitions): partitions.elements
+            case .count(let partitions), .page(_, _, _, _, let partitions): partitions.elements
             case .totals(_, _, let partitions): partitions.elements
-            case .page(let cursor, _, _): [KeyHash(bits: cursor).partition]
             }
         }
     }
@@ -51,12 +47,7 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         case .count(let partitions):
             body.write(0 | flag)
             partitions.write(to: &body)
-        case .page(let cursor, let limit, let kind):
-            body.write(1 | flag)
-            body.write(cursor)
-            body.write(limit)
-            if let kind { body.write(kind) }
-        case .prefixed(let cursor, let limit, let kind, let prefixes, let partitions):
+        case .page(let cursor, let limit, let kind, let prefixes, let partitions):
             body.write((prefixes == nil ? 4 : 2) | flag)
             body.write(cursor)
             body.write(limit)
@@ -86,11 +77,6 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         case 0:
             guard let partitions = PartitionSet(reading: &reader) else { return nil }
             query = .count(partitions)
-        case 1:
-            guard let cursor = reader.readUInt64(), let limit = reader.readUInt32() else {
-                return nil
-            }
-            query = .page(cursor: cursor, limit: limit, kind: reader.readUInt8())
         case 2, 4:
             guard let cursor = reader.readUInt64(), let limit = reader.readUInt32(),
                 let partitions = PartitionSet(reading: &reader)
@@ -98,7 +84,7 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
             let encoded = form == 2 ? reader.readUInt16Prefixed() : nil
             let prefixes = encoded.flatMap { KeyPrefixes(encoded: Array($0)) }
             guard prefixes != nil || form == 4 else { return nil }
-            query = .prefixed(
+            query = .page(
                 cursor: cursor, limit: limit, kind: reader.readUInt8(), prefixes, partitions)
         case 3:
             guard let cursor = reader.readUInt64(), let partitions = PartitionSet(reading: &reader),

@@ -101,7 +101,7 @@ package struct KeyspaceQueryCoordinator {
 /// Each partition is counted or scanned on one owner, preferably this node.
 extension KeyspaceQueryCoordinator {
     /// Chooses the owner to query for a partition: this node if possible, otherwise the first
-    /// reachable owner not yet ruled out.
+    /// reachable owner not yet ruled out, preferably in this zone.
     private func chooseOwner(
         for partition: Partition, _ attempt: RetryState, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -109,10 +109,11 @@ extension KeyspaceQueryCoordinator {
         if canServe(for: partition, allowsStale: attempt.allowsStale, context, replica) {
             return context.id
         }
-        return context.topology?.establishedOwners(of: partition).first {
+        let owners = (context.topology?.establishedOwners(of: partition) ?? []).filter {
             $0 != context.id && context.isReachable($0) && !attempt.stale.contains($0)
                 && !attempt.unresponsive.contains($0)
         }
+        return owners.first { !context.isInOtherZone($0) } ?? owners.first
     }
 
     private func canServe(
@@ -235,17 +236,7 @@ extension KeyspaceQueryCoordinator {
         }
         let start = issuer == nil ? ScanCursor.start(of: partition) : cursor.hash
         let id = context.nextID()
-        if let prefixes = scanRequest.prefixes {
-            listByPrefix(prefixes, from: start, on: source, for: &query, id, &context, replica)
-        } else if source == context.id {
-            listLocally(from: start, scanRequest, for: &query, &context, replica)
-        } else {
-            query.partition = partition
-            let limit = UInt32(scanRequest.limit)
-            sendQuery(
-                source, .page(cursor: start, limit: limit, kind: scanRequest.kind), for: &query, id,
-                &context)
-        }
+        list(from: start, on: source, for: &query, id, &context, replica)
         wait(for: query, id, &context, replica)
     }
 
@@ -338,28 +329,6 @@ extension KeyspaceQueryCoordinator {
 
     func liveKeys(in partitions: PartitionSet, _ replica: borrowing LocalReplica) -> UInt64 {
         UInt64(partitions.elements.reduce(0) { $0 + replica.store.liveKeys(in: $1) })
-    }
-
-    /// Scans local partitions from `start` until the page is full or the next partition must be
-    /// scanned on another node.
-    private func listLocally(
-        from start: UInt64, _ scanRequest: ScanRequest, for query: inout Query,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
-    ) {
-        var page = LocalKeyPage(
-            limit: scanRequest.limit, kind: scanRequest.kind, at: context.now.wall)
-        var partition = KeyHash(bits: start).partition
-        var resumeHash = page.scan(from: start, of: replica.store)
-        while resumeHash == nil, !scanRequest.isSinglePartition, !page.isFull,
-            let next = firstInScope(from: Int(partition.number) + 1, scanRequest, context, replica),
-            chooseOwner(for: next, query.attempt, context, replica) == context.id
-        {
-            partition = next
-            resumeHash = page.scan(from: ScanCursor.start(of: next), of: replica.store)
-        }
-        (query.page.keys, query.partition) = (page.keys, partition)
-        if let resumeHash { query.endPage(at: resumeHash, of: context.id) }
-        context.metrics.listedRecords += UInt64(page.visited)
     }
 
     package mutating func onKeysReply(
@@ -483,15 +452,7 @@ extension KeyspaceQueryCoordinator {
         switch query {
         case .count(let partitions):
             return KeyspaceQueryResult(count: liveKeys(in: partitions, replica))
-        case .page(let cursor, let limit, let kind):
-            var page = LocalKeyPage(limit: Int(limit), kind: kind, at: context.now.wall)
-            // The peer chooses the owner for the next partition itself.
-            let next = Partition.all.dropFirst(Int(KeyHash(bits: cursor).partition.number) + 1)
-            let resume =
-                page.scan(from: cursor, of: replica.store) ?? next.first.map(ScanCursor.start)
-            context.metrics.listedRecords += UInt64(page.visited)
-            return KeyspaceQueryResult(keys: page.keys, cursor: resume ?? 0)
-        case .prefixed(let cursor, let limit, let kind, let prefixes, let partitions):
+        case .page(let cursor, let limit, let kind, let prefixes, let partitions):
             guard let last = partitions.elements.last else { return KeyspaceQueryResult() }
             var page = LocalKeyPage(
                 limit: Int(limit), kind: kind, prefixes: prefixes, at: context.now.wall)
@@ -734,31 +695,35 @@ extension KeyspaceQueryCoordinator.ScanRequest {
     fileprivate func query(_ partitions: [Partition], from hash: UInt64)
         -> KeyspaceQueryMessage.Query
     {
-        .prefixed(
+        .page(
             cursor: hash, limit: UInt32(limit), kind: kind, prefixes, PartitionSet(partitions))
     }
 }
 
-/// Pages of a SCAN that is restricted to prefixes (docs/design/grep.md).
+/// Pages of a SCAN (docs/design/grep.md).
 ///
-/// Such a page may span all partitions, so their owners list them in parallel. This node fills its
+/// A page may span all partitions, so their owners list them in parallel. This node fills its
 /// share first, which shows how many partitions make a page, and asks the other owners for the
 /// partitions in between. The page ends at the first key that any of them has left out.
 extension KeyspaceQueryCoordinator {
     /// Fills the query's page from the hash `start`, whose partition is listed by `source`.
-    private func listByPrefix(
-        _ prefixes: KeyPrefixes, from start: UInt64, on source: NodeID, for query: inout Query,
+    private func list(
+        from start: UInt64, on source: NodeID, for query: inout Query,
         _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let request = query.scanRequest else { return }
         let (first, attempt) = (KeyHash(bits: start).partition, query.attempt)
-        let isWithinPartition = start != ScanCursor.start(of: first)
+        let prefixes = request.prefixes
+        // A lookup by prefix can begin only with a whole partition.
+        let isWithinPartition = prefixes != nil && start != ScanCursor.start(of: first)
         let end =
             request.isSinglePartition || isWithinPartition ? Int(first.number) + 1 : Partition.count
         let range = Partition.all[Int(first.number)..<end]
         query.partition = range.last
         var page = LocalKeyPage(
-            limit: request.limit, kind: request.kind, prefixes: prefixes, at: context.now.wall)
+            limit: localLimit(of: request, context, replica), kind: request.kind,
+            prefixes: prefixes,
+            at: context.now.wall)
         var local = PartitionSet()
         if source == context.id || range.count > 1, let last = range.last {
             let resume = page.fill(from: start, through: last, of: replica.store) { partition in
@@ -785,10 +750,27 @@ extension KeyspaceQueryCoordinator {
             query.needsMerge = true
         }
         for (peer, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
-            let message = KeyspaceQueryMessage.Query.prefixed(
-                cursor: start, limit: UInt32(page.limit), kind: request.kind, prefixes, partitions)
+            let message = KeyspaceQueryMessage.Query.page(
+                cursor: start,
+                limit: UInt32(max(page.limit, min(request.limit, LocalKeyPage.maxKeys))),
+                kind: request.kind, prefixes, partitions)
             sendQuery(peer, message, for: &query, id, &context)
         }
+    }
+
+    /// The number of keys that this node contributes to a page: its share of the partitions, but
+    /// at least one partition.
+    private func localLimit(
+        of request: ScanRequest, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Int {
+        let limit = min(request.limit, LocalKeyPage.maxKeys)
+        guard request.prefixes == nil, !request.isSinglePartition,
+            context.configuration.respMode == .proxy, let topology = context.topology,
+            topology.replicas < topology.members.count
+        else { return limit }
+        let (replicas, members) = (topology.replicas, topology.members.count)
+        let perPartition = replica.store.recordCount * members / (replicas * Partition.count)
+        return min(limit, max(limit * replicas / members, perPartition + 1))
     }
 
     /// Chooses owners for the page's partitions that this node has not listed. The page ends at a

@@ -68,7 +68,7 @@ struct LocalKeyPage {
 
     /// Adds keys of one partition in hash order. Returns the hash at which to resume, or nil at the
     /// end of the partition.
-    mutating func scan(from start: UInt64, of store: borrowing RecordStore) -> UInt64? {
+    private mutating func scan(from start: UInt64, of store: borrowing RecordStore) -> UInt64? {
         var budget = Self.maxScanned
         let resume = store.scan(
             from: start, in: KeyHash(bits: start).partition, limit: limit - keys.count,

@@ -60,6 +60,9 @@ package struct AtomicCommandCoordinator {
             target = context.proposer(of: partition, replica)
             ownerCount = context.topology?.owners(of: partition).count ?? 0
         }
+        if target != context.id, queued.mayRunOnAnyOwner {
+            target = context.nearestOwner(of: partition, replica) ?? target
+        }
         guard let target, let peer = context.peers.position(of: target) else {
             return proposer.propose(queued, on: key, &context, &replica)
         }

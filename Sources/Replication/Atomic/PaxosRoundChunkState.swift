@@ -80,6 +80,14 @@ extension Record {
     }
 }
 
+extension ChunkedWrite.NewChunk {
+    /// The key of the record against which the chunk is sent as a delta. A chunk of unknown origin
+    /// replaces a dropped one, or has elements of the main record.
+    func base(in collection: Key, dropping dropped: [[UInt8]]) -> Key {
+        (origin ?? dropped.first).map { InternalKey.chunk($0, of: collection) } ?? collection
+    }
+}
+
 extension WriteCoordinator.Outcome {
     /// Whether the write of a new chunk has or may have reached a quorum.
     var mayHaveStored: Bool {

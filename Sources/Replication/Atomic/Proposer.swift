@@ -208,7 +208,7 @@ package struct Proposer {
         }
         guard let ballot = round.ballot else {
             queue.needsPromise = true
-            return requeueRound(key)
+            return requeueRound(key, &context)
         }
         if !result.hasChanged, result.after != nil {
             context.events.append(.rewritten(version: ballot, original: result.version))
@@ -263,7 +263,7 @@ package struct Proposer {
         of queue: CommandQueue, _ response: Response, _ context: inout NodeContext
     ) {
         guard let round = queue.round else { return }
-        if queue.shouldSplitRound(after: response) { return requeueRound(queue.key) }
+        if queue.shouldSplitRound(after: response) { return requeueRound(queue.key, &context) }
         if !InternalKey.isSystemRecord(queue.key.bytes) {
             context.metrics.atomicCommands += UInt64(round.batch.count)
         }
@@ -283,23 +283,44 @@ package struct Proposer {
     }
 
     /// Abandons the round and returns its commands to the front of the queue.
-    private mutating func requeueRound(_ key: Key) {
+    private mutating func requeueRound(_ key: Key, _ context: inout NodeContext) {
         guard let queue = queues[key], let round = queue.round else { return }
         if !round.chunks.loaded.isEmpty {
             queue.chunkBytesLoaded += round.chunks.loaded.values.reduce(0) { $0 + $1.count }
         }
+        guard !passReadsToProposer(queue, &context) else { return }
         queue.waiting.insert(contentsOf: round.batch, at: 0)
         queue.endRound()
         queues.markReady(queue)
+    }
+
+    /// Ends a round of reads that has met a write. A ballot here would preempt the key's proposer,
+    /// which can order them with its writes instead. Returns false for any other round.
+    private mutating func passReadsToProposer(_ queue: CommandQueue, _ context: inout NodeContext)
+        -> Bool
+    {
+        guard let round = queue.round, round.ballot == nil,
+            round.batch.allSatisfy(\.mayRunOnAnyOwner)
+        else { return false }
+        for var queued in round.batch {
+            queued.needsProposer = true
+            context.events.append(.execute(queued, queue.key))
+        }
+        count -= round.batch.count
+        queue.endRound()
+        (queue.needsPromise, queue.chunkBytesLoaded) = (false, 0)
+        queues.advance(queue)
+        return true
     }
 
     /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
     private mutating func backOff(_ key: Key, _ context: inout NodeContext) {
         guard let queue = queues[key] else { return }
         context.metrics.atomicCommandRetries += 1
+        guard !passReadsToProposer(queue, &context) else { return }
         (queue.needsPromise, queue.isBackingOff) = (true, true)
         queue.conflicts += 1
-        requeueRound(key)
+        requeueRound(key, &context)
         let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(64))
         let maxDelay = backoff.delay(doublings: queue.conflicts).wholeMilliseconds
         let delay = Int64(FastHash.fold(context.nextID(), context.clock.origin) % UInt64(maxDelay))
@@ -496,6 +517,7 @@ package struct Proposer {
         value?.cacheEncoding()
         round.overwritten = lastMutation.map { $0.index + ($0.value == value ? 0 : 1) } ?? 0
         return hasChanged || value != before
+            || zip(batch, round.replies).contains { $0.command.overwrites(replying: $1) }
     }
 
     // MARK: Chunks
@@ -562,7 +584,7 @@ package struct Proposer {
         // round. If the main record is then unchanged, the chunk is lost.
         guard queues[collection]?.versionWithMissingChunks == outcome.version else {
             queues[collection]?.versionWithMissingChunks = outcome.version
-            return requeueRound(collection)
+            return requeueRound(collection, &context)
         }
         finishRound(collection, .failure(Failure.chunkLost(of: collection)), &context)
     }
@@ -580,10 +602,8 @@ package struct Proposer {
         let mainRecord = Record(key, split?.value ?? value, ballot)
         let dropped = mainRecord.chunksDropped(from: old)
         queues[key]?.round?.chunks.dropped = dropped
-        // A chunk of unknown origin replaces a dropped one, or has elements of the main record.
-        var records = (split?.chunks ?? []).map { chunk in
-            let base = (chunk.origin ?? dropped.first).map { InternalKey.chunk($0, of: key) }
-            return (chunk: Record(chunk, ballot), base: base ?? key)
+        var records = (split?.chunks ?? []).map {
+            (chunk: Record($0, ballot), base: $0.base(in: key, dropping: dropped))
         }
         let admission = queues[key]?.round?.admission ?? .ordinary
         guard !records.isEmpty else {

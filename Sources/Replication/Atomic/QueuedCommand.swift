@@ -34,6 +34,8 @@ package struct QueuedCommand {
     let deadline: Instant
     /// The latest timestamp of a ballot under which the command may run (rule C6).
     var maxBallot = HybridTimestamp(rawValue: .max)
+    /// Whether the command has met a write on another owner, and must run on the key's proposer.
+    var needsProposer = false
 
     package init(_ command: AtomicCommand, for requester: Requester, until deadline: Instant) {
         (self.command, self.requester, self.deadline) = (command, requester, deadline)
@@ -44,6 +46,16 @@ package struct QueuedCommand {
     }
 
     var isForwarded: Bool { if case .peer = requester { true } else { false } }
+
+    /// Whether this is a client's read, which the nearest owner evaluates.
+    var mayRunOnAnyOwner: Bool {
+        switch requester {
+        case .client, .peer:
+            !needsProposer && !command.isCollectionRead && !command.isCompute
+                && !command.isForSystemRecord && !command.mayWrite
+        default: false
+        }
+    }
 
     /// Whether running the command twice does no harm.
     var isRepeatable: Bool { !command.mayWrite || command.isNoOp }

@@ -1,5 +1,5 @@
 import GrepvineDataTypes
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineStorage
 
 /// Replies to clients that the runtime has not yet taken, and the state that keeps each
@@ -13,6 +13,10 @@ package struct ClientReplies: ~Copyable {
     /// The connections whose writes may wait for memory beyond the timeout, because a client can
     /// give up only by closing its connection.
     package var sessionsWithoutDeadlines: Set<UInt64> = []
+    /// The writes at LOCAL_QUORUM that run as Paxos rounds, and their keys (rule R4).
+    var unconfirmed: [RequestID: Key] = [:]
+    /// The blocking commands that are being run. Their results go to `BlockedClients`.
+    package var attempts: Set<RequestID> = []
     var budget: MemoryBudget
     package var sizes = ReplySizes()
     package var components = ComponentReplies()
@@ -30,7 +34,7 @@ package struct ClientReplies: ~Copyable {
 
     mutating func add(_ response: Response, to id: RequestID, in effects: inout [NodeEffect]) {
         if id.keyOrderTicket != 0, !holds.hold(id, after: response) {
-            order.complete(id.keyOrderTicket, wrote: response.version)
+            order.complete(id.keyOrderTicket, after: response)
         }
         var id = id
         id.keyOrderTicket = 0
@@ -65,6 +69,43 @@ package struct ClientReplies: ~Copyable {
         sizes.record(replySize, for: MemoryHolder(.reads, id))
         budget.release(MemoryHolder(.reads, id))
     }
+}
+
+extension NodeContext {
+    package mutating func reply(_ response: Response, to id: RequestID) {
+        if !replies.unconfirmed.isEmpty,
+            let key = replies.unconfirmed.removeValue(forKey: id.withoutTicket),
+            response.version != .zero
+        {
+            return confirmInZone(key, response.version, for: .reply(response, id))
+        }
+        if !replies.attempts.isEmpty, replies.attempts.remove(id) != nil {
+            return events.append(.attemptFinished(id, response))
+        }
+        replies.add(response, to: id, in: &effects)
+    }
+
+    /// Holds back the reply to a write until the key's local quorum has its version, because a
+    /// Paxos round waits for any majority and a read at LOCAL_QUORUM asks only the zone.
+    package mutating func waitForZone(of key: Key, beforeReplyingTo id: RequestID) {
+        guard localQuorum(of: Partition(of: key), at: .localQuorum) != nil else { return }
+        replies.unconfirmed[id.withoutTicket] = key
+    }
+
+    /// Reads a version at LOCAL_QUORUM, which repairs the owners of the zone that lack it.
+    mutating func confirmInZone(_ key: Key, _ version: Version, for waiter: PendingRead.ZoneWaiter)
+    {
+        guard localQuorum(of: Partition(of: key), at: .localQuorum) != nil else {
+            return events.append(.readFinished(key, .zone(waiter), .absent))
+        }
+        // The write has succeeded, so a zone that does not answer only delays its reply.
+        let deadline = now.instant + timeouts.retry * 2
+        read(key, under: nil, for: .zone(waiter), atLeast: version, until: deadline)
+    }
+}
+
+extension RequestID {
+    package var withoutTicket: RequestID { RequestID(session: session, number: number) }
 }
 
 extension Response {

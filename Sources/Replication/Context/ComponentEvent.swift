@@ -67,16 +67,16 @@ package enum ComponentEvent {
     case roundAccepted(CommandQueue)
     /// A round that has waited for a `TimeSlice` may start.
     case roundDue(CommandQueue)
-    /// A blocked command that has waited for a `TimeSlice` may look for data again.
-    case probeDue(UInt64)
     /// A long transaction that has waited for a `TimeSlice` may take its next step.
     case stepDue(UInt64)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key is about to get a new version without a change of its value.
     indirect case rewritten(version: Version, original: Version)
-    /// A key on which clients of this node are blocked was written.
-    case awaitedKeyWritten(KeyHash)
+    /// Requests one run of a blocking command as a transaction.
+    indirect case attempt(Transaction, RequestID)
+    /// One run of a blocking command has ended.
+    indirect case attemptFinished(RequestID, Response)
     /// The transaction of a client with a cache is about to write these keys.
     indirect case trackedWritesBegan([Key], session: UInt64)
     indirect case trackedTransactionFinished(TrackedTransaction)
@@ -90,7 +90,8 @@ package enum ComponentEvent {
     indirect case subscribersPolled(SubscribersQuery, [[UInt8]: Int], transaction: UInt64)
 }
 
-/// A quorum read on behalf of an atomic command or a transaction.
+/// A read on behalf of an atomic command or a transaction. It is at QUORUM unless its purpose
+/// says otherwise.
 package struct QuorumReadRequest {
     let key: Key
     let ballot: Version?
@@ -115,21 +116,22 @@ package final class AcceptRequest {
     let level: Consistency
     let reservedOn: [NodeID]
     let deltaBase: Key
+    let delta: ValueDelta?
 
     init(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool,
         replies: [UInt8], admission: WriteAdmission, level: Consistency = .quorum,
-        reservedOn: [NodeID] = [], base: Key? = nil
+        reservedOn: [NodeID] = [], base: Key? = nil, delta: ValueDelta? = nil
     ) {
         (self.record, self.purpose, self.isSingleRecord) = (record, purpose, isSingleRecord)
         (self.replies, self.admission, self.level) = (replies, admission, level)
-        (self.reservedOn, deltaBase) = (reservedOn, base ?? record.key)
+        (self.reservedOn, deltaBase, self.delta) = (reservedOn, base ?? record.key, delta)
     }
 }
 
 extension NodeContext {
     /// Starts an atomic command on behalf of this node.
-    mutating func execute(
+    package mutating func execute(
         _ command: AtomicCommand, on key: Key, for requester: QueuedCommand.Requester = .none
     ) {
         let queued = QueuedCommand(command, for: requester, until: operationDeadline)
@@ -162,15 +164,18 @@ extension NodeContext {
     ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplyCodec`.
     ///   - reservedOn: The nodes on which a transaction has reserved the memory for the record.
     ///   - base: The key of the record that this one was derived from, if not its own key.
+    ///   - delta: The difference from that record, if the caller has it.
     mutating func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
         replies: [UInt8] = [], admission: WriteAdmission = .ordinary,
-        level: Consistency = .quorum, reservedOn: [NodeID] = [], base: Key? = nil
+        level: Consistency = .quorum, reservedOn: [NodeID] = [], base: Key? = nil,
+        delta: ValueDelta? = nil
     ) {
         events.append(
             .accept(
                 AcceptRequest(
                     record, for: purpose, isSingleRecord: isSingleRecord, replies: replies,
-                    admission: admission, level: level, reservedOn: reservedOn, base: base)))
+                    admission: admission, level: level, reservedOn: reservedOn, base: base,
+                    delta: delta)))
     }
 }

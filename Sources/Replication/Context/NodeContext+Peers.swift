@@ -85,10 +85,12 @@ extension NodeContext {
         peers[peer].map { now.instant - $0.lastFrameAt } ?? .zero
     }
 
-    /// The lowest reply latency among reachable peers, clamped to between 1 and 100 ms.
-    var nearestRoundTrip: Duration {
+    /// The time in which this node reaches a majority, clamped to between 1 and 100 ms. Under load,
+    /// the replies of even the nearest peer can take longer than the periodic measurements.
+    package var quorumRoundTrip: Duration {
         let nearest = peers.all.filter(\.isReachable).compactMap(\.health.latency).min()
-        return min(max(.milliseconds(1), nearest ?? .zero), .milliseconds(100))
+        let roundTrip = max(nearest ?? .zero, distance.roundTrip ?? .zero)
+        return min(max(.milliseconds(1), roundTrip), .milliseconds(100))
     }
 
     /// Records the latency of a reply. Only requests that were not retransmitted give a valid
@@ -169,7 +171,7 @@ extension NodeContext {
     var zone: String { topology?.member(id)?.zone ?? "" }
 
     /// Whether this node has a zone and the member is not in it.
-    func isInOtherZone(_ node: NodeID) -> Bool {
+    package func isInOtherZone(_ node: NodeID) -> Bool {
         !zone.isEmpty && topology?.member(node)?.zone != zone
     }
 
@@ -229,13 +231,13 @@ extension NodeContext {
     /// within the tolerated clock skew.
     mutating func takeLead(afterConflicts conflicts: Int) {
         guard conflicts >= 2 else { return }
-        let limit = Duration.milliseconds(50 * min(max(1, conflicts - 3), 4)) + nearestRoundTrip
-        let lead = Backoff(from: nearestRoundTrip, to: limit).delay(doublings: 2 * conflicts - 2)
+        let limit = Duration.milliseconds(50 * min(max(1, conflicts - 3), 4)) + quorumRoundTrip
+        let lead = Backoff(from: quorumRoundTrip, to: limit).delay(doublings: 2 * conflicts - 2)
         clock.advance(HybridTimestamp(now.wall + lead))
     }
 
-    /// Chooses the proposer for a partition: the first reachable owner that is neither recovering
-    /// nor slow, as far as this node knows. Falls back to a recovering owner, then to a slow one.
+    /// Chooses the proposer for a partition: the first reachable owner that has no flaw, as far as
+    /// this node knows. Falls back to a distant owner, then to a recovering and to a slow one.
     func proposer(
         of partition: Partition, _ replica: borrowing LocalReplica
     ) -> NodeID? {
@@ -269,17 +271,30 @@ extension NodeContext {
         return flaws(ofProposer: node, partition, replica) == 0 ? node : nil
     }
 
-    /// Rates a reachable owner as a proposer: 1 if it is recovering, plus 2 if it is slow.
+    /// The owner that is best placed to evaluate a read: this node, or one in its zone. Nil if
+    /// neither can.
+    func nearestOwner(of partition: Partition, _ replica: borrowing LocalReplica) -> NodeID? {
+        if isEstablishedOwner(of: partition), replica.partitions.countsForQuorum(partition) {
+            return id
+        }
+        guard !zone.isEmpty else { return nil }
+        let local = topology?.establishedOwners(of: partition).filter { !isInOtherZone($0) }
+        guard local?.count != topology?.establishedCount(of: partition) else { return nil }
+        return local?.first { isReachable($0) && flaws(ofProposer: $0, partition, replica) < 2 }
+    }
+
+    /// Rates a reachable owner as a proposer: 1 if it is far from every majority, plus 2 if it is
+    /// recovering, plus 4 if its requests time out.
     private func flaws(
         ofProposer owner: NodeID, _ partition: Partition,
         _ replica: borrowing LocalReplica
     ) -> Int {
         guard owner != id else {
-            return replica.partitions.countsForQuorum(partition) ? 0 : 1
+            return (distance.isDistant ? 1 : 0)
+                + (replica.partitions.countsForQuorum(partition) ? 0 : 2)
         }
-        let isSlow = peers.position(of: owner).map {
-            peers.all[$0].health.isAvoided(at: now.instant)
-        }
-        return (gossip.isRecovering(owner) ? 1 : 0) + (isSlow ?? true ? 2 : 0)
+        guard let peer = peers.position(of: owner) else { return 4 }
+        return (peers.all[peer].isDistant ? 1 : 0) + (gossip.isRecovering(owner) ? 2 : 0)
+            + (peers.all[peer].health.isAvoided(at: now.instant) ? 4 : 0)
     }
 }

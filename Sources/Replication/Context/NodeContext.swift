@@ -49,6 +49,8 @@ package struct NodeContext: ~Copyable {
     package var topologyVerifiedAt: Instant?
     package var gossip: Membership
     package var peers = PeerTable()
+    /// How far this node is from a majority of the members.
+    package var distance = MajorityDistance()
     var progress = ProgressMarkers()
     /// The limit on values that this node writes or stores for other members' clients; see
     /// `SettingsComparison.maxValueSize`.
@@ -234,10 +236,6 @@ extension MonotonicAndWallTime {
 
 /// Replies to clients, and failures that several components return.
 extension NodeContext {
-    package mutating func reply(_ response: Response, to id: RequestID) {
-        replies.add(response, to: id, in: &effects)
-    }
-
     /// Returns the entry that a client's read has found, and counts a hit or a miss.
     package mutating func entry(
         from outcome: ReadCoordinator.Outcome, of key: Key, mayBeStale: Bool,

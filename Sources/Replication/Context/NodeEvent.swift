@@ -87,6 +87,8 @@ package enum NodeEffect {
     case peers([PeerEndpoint])
     /// Connects to the peer immediately unless already connected, because it is known to be up.
     case dial(NodeID)
+    /// Closes the connection to the peer, which delivers nothing, so that a new one is opened.
+    case reconnect(NodeID)
     indirect case search(SearchTask)
     /// Requests the next batch of a search (`searchNext`) or cancels the search (`searchCancel`).
     case searchNext(UInt64, allowance: Int?)

@@ -97,6 +97,7 @@ package struct ClientWrite {
             let effect = Mutation.Effect(rawValue: bits)
             let owners = context.topology?.establishedCount(of: Partition(of: key)) ?? 1
             if effect.contains(.written) { context.metrics.writes += 1 }
+            if level == .localQuorum { context.waitForZone(of: key, beforeReplyingTo: request) }
             response = .written(
                 WriteReceipt(
                     version: effect.contains(.written) ? version : .zero,

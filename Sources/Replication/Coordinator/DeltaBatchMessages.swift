@@ -9,8 +9,6 @@ enum DeltaBatchMessage {
     struct Item {
         let baseKey: UnsafeRawBufferPointer
         private let baseVersion: Version
-        /// The hash of the base's value. Without it, a damaged base would yield a record that
-        /// differs from the other replicas' under the same version.
         private let baseHash: UInt64
         /// The bytes of the record before its value.
         private let head: UnsafeRawBufferPointer
@@ -30,7 +28,7 @@ enum DeltaBatchMessage {
         /// Returns whether `base` is the record from which the sender computed the delta.
         func isBased(on base: RecordView) -> Bool {
             base.version == baseVersion && !base.isTombstone
-                && RecordDelta.hash(of: base) == baseHash
+                && ValueDelta.hash(of: base.value.bytes) == baseHash
         }
 
         /// Replaces the contents of `record` with the encoded record, which is not validated.
@@ -48,47 +46,19 @@ enum DeltaBatchMessage {
     }
 }
 
-/// The difference between a value and a record in the local store. It is valid until the store
-/// changes or decompresses another record.
-struct RecordDelta {
-    private let base: RecordView
-    private let delta: ByteDelta
-
-    /// The largest ratio of the base's size to the value's. It keeps the work for a write
-    /// proportional to the size of the write.
-    private static let maxBaseRatio = 16
-
-    /// Returns whether a stored record is worth reading as the base of a value.
-    static func isBase(_ stored: RecordView, for value: UnsafeRawBufferPointer) -> Bool {
-        !stored.isTombstone && !stored.isStub && stored.valueLength <= value.count * maxBaseRatio
-    }
-
-    /// Returns nil if the delta would save less than half of the value, or be too large for a
-    /// batch.
-    init?(_ value: UnsafeRawBufferPointer, against base: RecordView) {
-        let maxSize = min(value.count / 2, WritePath.maxFastPathValueSize) - base.keyLength
-        guard let delta = ByteDelta(from: base.value.bytes, to: value.bytes, maxSize: maxSize)
-        else { return nil }
-        (self.base, self.delta) = (base, delta)
-    }
-
-    fileprivate static func hash(of base: RecordView) -> UInt64 {
-        FastHash.hash(base.value.bytes, seed: 0)
-    }
-
+extension ValueDelta {
     /// Encodes the item of a `deltaBatch` from that of an `acceptBatch`.
-    func item(replacing accept: UnsafeRawBufferPointer) -> [UInt8] {
+    func item(replacing accept: UnsafeRawBufferPointer, baseKey: Key) -> [UInt8] {
         let record = RecordView(start: accept.baseAddress.unsafelyUnwrapped)
         var item = ByteWriter(
-            capacity: 72 + base.keyLength + accept.count - record.valueLength + delta.encoded.count)
-        item.write(UInt16(base.keyLength))
-        item.write(raw: base.key)
-        item.write(base.version)
-        item.write(Self.hash(of: base))
+            capacity: 72 + baseKey.bytes.count + accept.count - record.valueLength + encoded.count)
+        item.write(uint16Prefixed: baseKey.bytes)
+        item.write(baseVersion)
+        item.write(baseHash)
         item.write(UInt32(record.valueStart))
         item.write(raw: UnsafeRawBufferPointer(rebasing: accept[..<record.valueStart]))
-        item.write(UInt32(delta.encoded.count))
-        item.write(raw: delta.encoded)
+        item.write(UInt32(encoded.count))
+        item.write(raw: encoded)
         item.write(raw: UnsafeRawBufferPointer(rebasing: accept[record.size...]))
         return item.bytes
     }

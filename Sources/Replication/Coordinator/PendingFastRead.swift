@@ -23,6 +23,8 @@ struct PendingFastRead {
     var value: SlotArray<Entry>.Index?
     /// The index in `ReadPath.quorumReads`, if the read is not a client's GET.
     var quorumRead: SlotArray<QuorumReadRequest>.Index?
+    /// The index in `ReadPath.projections`, if the general path could have a replica evaluate it.
+    var projection: SlotArray<AtomicCommand>.Index?
     /// The size of the prepare that is stored after the key; 0 if the read has no ballot.
     var prepareSize: UInt8 = 0
     /// Whether the local replica was read when the read began, instead of when it ends.

@@ -26,12 +26,23 @@ package struct PendingRead {
         case watch(RequestID, earlier: HybridTimestamp)
         /// The read of one part of a large commit record, to recover its transaction.
         case commitPart(CommitRecord.ID)
+        /// The read of one owner's record, from which to rebuild a delta of a commit record.
+        indirect case deltaBase(CommitRecord.ID, owner: NodeID)
+        /// A read at LOCAL_QUORUM that brings a write to this node's zone before it is
+        /// acknowledged (rule R4).
+        indirect case zone(ZoneWaiter)
         /// The read of a chunk that a command needs, given by the collection's key and the chunk's
         /// name.
         case chunk(Key, [UInt8])
         /// A read that determines the outcome of a write for which a replica has reported a newer
         /// version.
         case writeConflict(UInt64)
+    }
+
+    /// What continues when a read for `Purpose.zone` has ended, whatever its outcome.
+    package enum ZoneWaiter {
+        case reply(Response, RequestID)
+        case transaction(UInt64)
     }
 
     let key: Key
@@ -50,6 +61,8 @@ package struct PendingRead {
     /// Size in bytes of the values received so far, plus an estimate for a value that is expected
     /// from another node.
     var bytes = 0
+    /// The command that the replica evaluates in place of sending a large value.
+    var projection: AtomicCommand?
 }
 
 extension PendingRead {
@@ -62,6 +75,18 @@ extension PendingRead {
 }
 
 extension PendingRead.Purpose {
+    /// The level of a `QuorumReadRequest`.
+    var level: Consistency {
+        switch self {
+        case .deltaBase: .one
+        case .zone: .localQuorum
+        default: .quorum
+        }
+    }
+
+    /// The one replica that the read asks, if it is not free to choose.
+    var owner: NodeID? { if case .deltaBase(_, let owner) = self { owner } else { nil } }
+
     func prepare(under ballot: Version) -> PaxosPrepareMessage {
         guard case .transaction(_, let id, _) = self else { return PaxosPrepareMessage(ballot) }
         return PaxosPrepareMessage(ballot, for: id)

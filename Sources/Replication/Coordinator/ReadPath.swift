@@ -15,6 +15,8 @@ package struct ReadPath: ~Copyable {
     private var bufferedValues = SlotArray<Entry>()
     /// The fast-path reads of Paxos rounds and transactions.
     private var quorumReads = SlotArray<QuorumReadRequest>()
+    /// The commands for which fast-path reads fetch a value from another node.
+    private var projections = SlotArray<AtomicCommand>()
     /// The general-path reads in flight, by ID.
     package var generalPath: [UInt64: PendingRead] = [:]
     /// Total size in bytes of the values that general-path reads hold or expect.
@@ -39,18 +41,24 @@ package struct ReadPath: ~Copyable {
         generalPath.releaseSpareCapacity()
     }
 
+    /// - Parameter projection: A command whose reply serves the reader as well as the value.
     package mutating func read(
         _ key: Key, level: Consistency, atLeast: Version? = nil, ballot: Version? = nil,
-        purpose: PendingRead.Purpose, deadline: Instant, _ context: inout NodeContext,
+        projection: AtomicCommand? = nil, purpose: PendingRead.Purpose, deadline: Instant,
+        _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         let partition = Partition(of: key)
-        let owners = context.sortedByPreference(context.topology?.owners(of: partition) ?? [])
+        let owners =
+            purpose.owner.map { [$0] }
+            ?? context.sortedByPreference(context.topology?.owners(of: partition) ?? [])
         let local = context.localQuorum(of: partition, at: level)
         var read = PendingRead(
             key: key, partition: partition,
             coordinator: ReadCoordinator(
-                owners: owners, rule: context.quorumRule(of: partition), level: level, local: local,
+                owners: owners,
+                rule: purpose.owner == nil ? context.quorumRule(of: partition) : .majority,
+                level: level, local: local,
                 atLeast: atLeast ?? .zero),
             ballot: ballot, purpose: purpose, deadline: deadline, startedAt: context.now.instant)
         if let quorumFailure = QuorumFailure.ifUnavailable(
@@ -68,7 +76,10 @@ package struct ReadPath: ~Copyable {
         }
         let id = context.nextID()
         let requests = read.coordinator.start()
-        if !owners.contains(context.id) { read.bytes = valueSizeEstimate }
+        if !owners.contains(context.id) {
+            let isUsable = projection?.size ?? .max <= ProjectedReadMessage.maxCommandSize
+            (read.bytes, read.projection) = (valueSizeEstimate, isUsable ? projection : nil)
+        }
         bytesHeld += read.bytes
         generalPath[id] = read
         context.timers.add(.read(id), due: context.now.instant + context.timeouts.retry)
@@ -117,6 +128,11 @@ package struct ReadPath: ~Copyable {
             generalPath[id]?.outstanding.append(request)
             if request.owner == context.id {
                 localRequest = request
+            } else if request.wantsValue, let command = generalPath[id]?.projection {
+                let message = ProjectedReadMessage(command, on: key)
+                if !context.send(message, id, to: request.owner, deadline: deadline) {
+                    unreachable.append(request.owner)
+                }
             } else {
                 let body =
                     promise.map { promise in
@@ -195,7 +211,8 @@ package struct ReadPath: ~Copyable {
         if reply.isProvisional, let read = generalPath[id] {
             if case .atomic = read.purpose, read.ballot != nil {
                 generalPath[id]?.purpose = .atomic(rewrites: true)
-            } else if !read.coordinator.mayBeStale, !context.isSoleOwner {
+            } else if !read.coordinator.mayBeStale, read.purpose.owner == nil, !context.isSoleOwner
+            {
                 return fail(.refused(.conflict), of: id, from: owner, &context, &replica)
             }
             reply.isRecovering = false
@@ -212,7 +229,9 @@ package struct ReadPath: ~Copyable {
         let bytes = reply.record?.value.count ?? 0
         generalPath[id]?.bytes += bytes
         bytesHeld += bytes
-        if isComplete, owner != context.id { recordValueSize(of: bytes) }
+        if isComplete, owner != context.id {
+            recordValueSize(of: reply.record?.projected?.length ?? bytes)
+        }
         if let step = generalPath[id]?.coordinator.receive(reply, from: owner) {
             proceed(id, step, &context, &replica)
         }
@@ -220,8 +239,10 @@ package struct ReadPath: ~Copyable {
 
     /// Updates `valueSizeEstimate` with the size of a value from another replica.
     private mutating func recordValueSize(of bytes: Int) {
-        valueSizeEstimate = max(bytes, valueSizeEstimate - valueSizeEstimate / 16, 4 << 10)
+        valueSizeEstimate = max(bytes, valueSizeEstimate - valueSizeEstimate / 16, Self.minEstimate)
     }
+
+    private static let minEstimate = 4 << 10
 
     package mutating func fail(
         _ failure: ReadCoordinator.ReplicaFailure, of id: UInt64, from owner: NodeID,
@@ -247,6 +268,11 @@ package struct ReadPath: ~Copyable {
         switch step {
         case .wait: break
         case .send(let requests): sendRequests(requests, for: id, &context, &replica)
+        // A projection cannot repair a replica, so the read starts again without it.
+        case .readRepair(let reply, _) where reply.record?.isProjected == true:
+            guard let read = generalPath.removeValue(forKey: id) else { return }
+            bytesHeld -= read.bytes
+            restart(read, &context, &replica)
         case .readRepair(let reply, let owners):
             repairBeforeReply(reply, to: owners, for: id, &context)
         case .reconcile:
@@ -325,11 +351,16 @@ package struct ReadPath: ~Copyable {
         where outcome == .absent && read.coordinator.stablePoint > bound:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
             return context.events.append(.readFinished(read.key, read.purpose, removed))
-        case .atomic, .transaction, .commitPart, .chunk, .writeConflict, .trackedGet, .feed:
+        case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict,
+            .trackedGet, .feed:
             return context.events.append(.readFinished(read.key, read.purpose, outcome))
         case .get(let request, let others):
             let isStale = read.coordinator.mayBeStale
             if request.origin == .client { replica.countRead(of: read.key, outcome, &context) }
+            if case .value(let record) = outcome, let response = record.projected?.response {
+                context.metrics.reads.hits += 1
+                return context.reply(response, to: request)
+            }
             for request in [request] + others {
                 context.reply(
                     failure
@@ -451,8 +482,10 @@ extension ReadPath {
     mutating func readOnGeneralPath(
         _ request: QuorumReadRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
+        let level = request.purpose.level
         read(
-            request.key, level: .quorum, atLeast: request.atLeast, ballot: request.ballot,
+            request.key, level: level, atLeast: request.atLeast, ballot: request.ballot,
+            projection: level == .localQuorum ? AtomicCommand("exists") : nil,
             purpose: request.purpose, deadline: request.deadline, &context, &replica)
     }
 
@@ -592,6 +625,7 @@ extension ReadPath {
         guard let (reply, owners) = read.coordinator.backgroundRepairs,
             let record = reply.record(of: read.key)
         else { return }
+        guard !record.isProjected else { return context.markDirty(read.partition) }
         for owner in owners { repair(owner, with: record, for: nil, &context) }
     }
 
@@ -722,9 +756,12 @@ extension ReadPath {
     /// take the general path.
     package mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
-        _ context: inout NodeContext
+        projection: AtomicCommand? = nil, _ context: inout NodeContext
     ) -> Bool {
-        guard Key.isValid(key) else { return false }
+        // While remote values are small, batching saves more than a projection.
+        guard Key.isValid(key), projection == nil || valueSizeEstimate <= Self.minEstimate else {
+            return false
+        }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
         let level = level ?? context.configuration.readConsistency
@@ -732,6 +769,9 @@ extension ReadPath {
         guard context.replies.order.isIdle(id.keyOrderTicket),
             begin(key, hash, level, id, until: end, usesFastReply: true, &context)
         else { return false }
+        if let projection {
+            fastPath[fastPath.indices.upperBound - 1].projection = projections.insert(projection)
+        }
         context.replies.order.markBusy(id.keyOrderTicket)
         context.countRequest(for: key)
         return true
@@ -980,6 +1020,7 @@ extension ReadPath {
         if context.evicts, found != nil || buffered != nil, read.request.origin == .client {
             replica.countRead(of: key(of: index), read.hash, &context)
         }
+        if let projection = read.projection { _ = projections.take(projection) }
         fastPath.finish(at: index)
         if found == nil, buffered == nil {
             replica.countMiss(read.hash, &context)
@@ -1018,8 +1059,11 @@ extension ReadPath {
         let (request, deadline) = (fastPath[index].request, fastPath[index].deadline)
         let level = fastPath[index].level
         let key = Key(Array(key(of: index)))
+        let projection = fastPath[index].projection.flatMap { projections.take($0) }
         fastPath.finish(at: index)
-        read(key, level: level, purpose: .get(request, []), deadline: deadline, &context, &replica)
+        read(
+            key, level: level, projection: projection, purpose: .get(request, []),
+            deadline: deadline, &context, &replica)
     }
 
     /// Records a timeout for each queried replica that has not replied.

@@ -197,8 +197,9 @@ package struct WritePath: ~Copyable {
     private mutating func scheduleResend(_ id: UInt64, _ context: inout NodeContext) {
         guard let write = generalPath[id], !write.isResendScheduled else { return }
         generalPath.update(id) { ($0.isResendScheduled, $0.resends) = (true, write.resends + 1) }
-        let delay = context.nearestRoundTrip * (1 << min(write.resends, 8))
-        context.schedule(.writeRetry(id), after: min(delay, context.timeouts.retry / 8))
+        let delay = context.quorumRoundTrip * (1 << min(write.resends, 8))
+        let limit = max(context.timeouts.retry / 8, context.quorumRoundTrip)
+        context.schedule(.writeRetry(id), after: min(delay, limit))
         guard !write.hasReplied, write.purpose.kind != .committed,
             write.resends % 20 == (write.coordinator.isWeak ? 19 : 3)
         else { return }
@@ -560,11 +561,14 @@ extension WritePath {
         else { return false }
         let end = context.operationDeadline
         let hasBegun = request.record.withSource(in: replica.store) { source, hash in
-            request.replies.withUnsafeBytes { replies in
+            let delta =
+                request.delta
+                ?? Self.delta(source.value, against: request.deltaBase, context, replica)
+            return request.replies.withUnsafeBytes { replies in
                 begin(
                     source, hash, .none, until: end, usesFastReply: false,
                     accept: AcceptBatchMessage.Suffix(request.admission, replies: replies),
-                    delta: Self.delta(source.value, against: request.deltaBase, context, replica),
+                    delta: delta.map { ($0, request.deltaBase) },
                     defersLocalWrite: request.isSingleRecord, &context)
             }
         }
@@ -580,12 +584,14 @@ extension WritePath {
     private static func delta(
         _ value: UnsafeRawBufferPointer, against base: Key, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
-    ) -> RecordDelta? {
+    ) -> ValueDelta? {
         guard value.count >= context.limits.minDeltaSize, context.routes.maxOwnerCount > 1,
-            let stored = replica.store.find(base), RecordDelta.isBase(stored, for: value),
+            let stored = replica.store.find(base), !stored.isTombstone, !stored.isStub,
+            stored.valueLength <= value.count * ValueDelta.maxBaseRatio,
             let base = replica.store.original(of: stored)
         else { return nil }
-        return RecordDelta(value, against: base)
+        return ValueDelta(
+            value.bytes, against: base.value.bytes, version: base.version, overhead: base.keyLength)
     }
 
     /// Sends the complete record to a replica that lacked the base of its delta.
@@ -747,7 +753,8 @@ extension WritePath {
     mutating func begin(
         _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, ttl: Duration? = nil,
         until end: Instant, usesFastReply: Bool, accept: AcceptBatchMessage.Suffix? = nil,
-        delta: RecordDelta? = nil, defersLocalWrite: Bool = true, _ context: inout NodeContext
+        delta: (value: ValueDelta, base: Key)? = nil, defersLocalWrite: Bool = true,
+        _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard owners > 0, owners <= UInt16.bitWidth, context.configuration.limits.allowsFastPath,
@@ -793,7 +800,9 @@ extension WritePath {
             }
         }
         if let delta {
-            delta.item(replacing: item).withUnsafeBytes { send(.deltaBatch, $0) }
+            delta.value.item(replacing: item, baseKey: delta.base).withUnsafeBytes {
+                send(.deltaBatch, $0)
+            }
         } else {
             send(accept == nil ? .writeBatch : .acceptBatch, item)
         }

@@ -9,18 +9,23 @@ package struct ClockMessage: EmptyMessage {
 }
 
 /// Reply to `ClockMessage` with the sender's wall-clock time and, if it knows it, the cluster time.
+/// It also has the sender's `MajorityDistance`.
 package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
     package static let kind = PeerMessageKind.clockReply
 
     var reading: ClusterTime.ClockReading
+    var majorityRoundTrip: Duration?
+    var isDistant = false
 
-    private static let size = 24
+    private static let size = 40
 
     package func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: Self.size)
         body.write(UInt64(bitPattern: reading.wall.milliseconds))
         body.write(UInt64(reading.clusterTime == nil ? 0 : 1))
         body.write(UInt64(bitPattern: reading.clusterTime?.milliseconds ?? 0))
+        body.write(majorityRoundTrip.map { UInt64(max(0, $0.wholeNanoseconds)) } ?? .max)
+        body.write(UInt64(isDistant ? 1 : 0))
         return body.bytes
     }
 
@@ -31,5 +36,8 @@ package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
         let times = [0, 16].map { WallTime(milliseconds: Int64(bitPattern: body.word(at: $0))) }
         reading = ClusterTime.ClockReading(
             wall: times[0], clusterTime: body.word(at: 8) == 1 ? times[1] : nil)
+        // The bound keeps multiples of the time from overflowing.
+        majorityRoundTrip = body.word(at: 24) < 1 << 50 ? .nanoseconds(body.word(at: 24)) : nil
+        isDistant = body.word(at: 32) == 1
     }
 }

@@ -30,15 +30,32 @@ extension ClockSkewMonitor {
         pending = pending.filter { context.peers[$0.key] != nil }
         context.time.removePeers { context.peers[$0] == nil }
         for peer in context.peers.all where peer.isConnected {
+            if isStalled(peer, context) {
+                context.warn("peer-silent", ["member": .text(peer.name)])
+                context.effects.append(.reconnect(peer.id))
+                pending[peer.id] = nil
+            }
             requestTime(from: peer.id, &context)
         }
         context.time.evaluate(at: context.now.instant)
+        let members = context.topology?.members.map(\.id) ?? []
+        let peers = members.filter { $0 != context.id && context.isReachable($0) }
+        context.distance.update(peers: peers, members: members.count)
         if replica.endWaitForTime(context) { context.events.append(.metadataChanged) }
         warnAboutSkew(&context)
         renewBootEpoch(&context)
     }
 
+    /// Whether the connection to a peer delivers nothing although gossip reaches the peer, as
+    /// behind a proxy that acknowledges bytes but has lost its other side. Requests are counted
+    /// instead of seconds, because this node may have been paused itself.
+    private func isStalled(_ peer: PeerState, _ context: borrowing NodeContext) -> Bool {
+        pending[peer.id]?.count ?? 0 >= Self.maxPendingRequests && peer.liveness == .alive
+            && !context.isDelivering(peer.id)
+    }
+
     package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        pending[peer] = nil
         requestTime(from: peer, &context)
     }
 
@@ -79,7 +96,9 @@ extension ClockSkewMonitor {
 
     package mutating func onClock(_ request: UInt64, to peer: NodeID, _ context: inout NodeContext)
     {
-        let message = ClockReplyMessage(context.time.reading(at: context.now.instant))
+        var message = ClockReplyMessage(context.time.reading(at: context.now.instant))
+        message.majorityRoundTrip = context.distance.roundTrip
+        message.isDistant = context.distance.isDistant
         _ = context.send(message, request, to: peer)
     }
 
@@ -93,6 +112,11 @@ extension ClockSkewMonitor {
         else { return }
         self.pending[peer]?.removeFirst(index + 1)
         context.recordAnswer(from: peer, sentAt: pending.at)
+        context.distance.record(
+            context.now.instant - pending.at, of: peer, reporting: message.majorityRoundTrip)
+        if let position = context.peers.position(of: peer) {
+            context.peers.all[position].isDistant = message.isDistant
+        }
         // A starting node also advances its hybrid logical clock to the peer's: if all wall clocks
         // were once ahead, existing versions may be later than the cluster time.
         if !context.time.isKnown, message.reading.clusterTime != nil {

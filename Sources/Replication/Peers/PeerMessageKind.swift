@@ -5,6 +5,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case writeReply = 33
     case read = 34
     case readReply = 35
+    /// A read that the replica may answer with the reply to a command, in a `readReply`.
+    case projectedRead = 128
     case topologyPull = 36
     case topology = 37
     /// Reports that the sender is in the middle of receiving a frame.
@@ -141,6 +143,7 @@ extension PeerMessageKind {
             .readBatchReply:
             true
         case .write, .deltaBatch, .writeReply, .read, .readReply, .prepareBatch, .acceptBatch: true
+        case .projectedRead: true
         default: false
         }
     }

@@ -98,6 +98,8 @@ package struct PeerState {
     var protocolVersion = ProtocolVersion.supported.upperBound
     /// Whether this node has a zone and the peer is not in it.
     package var isInOtherZone = false
+    /// Whether the peer has last reported that it is far from every majority.
+    package var isDistant = false
     var liveness = MemberStatus.Liveness.alive
     /// Latency and circuit-breaker state of requests to the peer. Never gossiped.
     package var health = PeerHealth()

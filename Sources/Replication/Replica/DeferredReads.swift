@@ -161,7 +161,9 @@ extension LocalReplica {
     /// happens before the senders would suspect this node. A plain read is then sent again.
     package mutating func takeOverdueReads(_ context: borrowing NodeContext) -> [DeferredRead] {
         guard !deferredReads.isEmpty else { return [] }
-        let maxWait = min(context.timeouts.retry / 4, .milliseconds(125))
+        // A prepare may be behind the groups of two other nodes, which take three round trips each.
+        let retry = context.timeouts.retry
+        let maxWait = min(max(retry / 4, context.quorumRoundTrip * 8), retry * 3 / 5)
         return deferredReads.removeAll(before: context.now.instant - maxWait)
     }
 }

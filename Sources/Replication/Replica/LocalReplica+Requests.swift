@@ -323,10 +323,6 @@ extension LocalReplica {
         }
         switch isTooOld ? nil : mergeAsSoleOwner(batch: records, hashes, admission) {
         case .accepted?:
-            for (record, hash) in zip(records, hashes)
-            where record.kind == .value && blockedKeys.contains(hash) {
-                context.events.append(.awaitedKeyWritten(hash))
-            }
             return nil
         case .overloaded?:
             context.metrics.overloaded += 1

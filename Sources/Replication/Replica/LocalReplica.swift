@@ -20,8 +20,6 @@ package struct LocalReplica: ~Copyable {
 
     // The following properties may be changed from other files: they do not depend on the records,
     // and keep their own invariants in private fields.
-    /// The keys that blocked clients wait for. A write to one raises `awaitedKeyWritten`.
-    var blockedKeys: Set<KeyHash> = []
     package var flushFences = FlushFences()
     package var deferredReads = DeferredReads()
     package var partitions = PartitionStates()
@@ -80,9 +78,6 @@ extension LocalReplica {
         }
         switch store.merge(record, hash: hash, ifNotAbove: expected, admission: admission) {
         case .accepted, .identical:
-            if !blockedKeys.isEmpty, !record.isTombstone, blockedKeys.contains(hash) {
-                context.events.append(.awaitedKeyWritten(hash))
-            }
             // A Paxos promise ends with the promised command's write, or with a later atomic
             // command's write, however that arrives. The later command did not see the promised
             // one, whose write must therefore not be acknowledged afterwards as applied and

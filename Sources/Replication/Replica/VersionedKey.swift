@@ -13,9 +13,11 @@ package struct KeyState: Hashable {
 package struct VersionedKey: Hashable {
     package var key: Key
     package var state: KeyState
+    /// In a registration for blocked clients, when the first of them began to wait.
+    package var waitingSince: WallTime?
 
     package init(key: Key, state: KeyState) { (self.key, self.state) = (key, state) }
 
     /// The encoded size in bytes.
-    package var size: Int { key.bytes.count + 19 }
+    package var size: Int { key.bytes.count + (waitingSince == nil ? 19 : 27) }
 }

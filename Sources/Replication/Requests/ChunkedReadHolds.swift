@@ -14,7 +14,7 @@ package struct ChunkedReadHolds {
         guard case .entry(let entry?) = response, entry.contentType.isChunked,
             sessions.contains(id.session)
         else { return false }
-        tickets[RequestID(session: id.session, number: id.number)] = id.keyOrderTicket
+        tickets[id.withoutTicket] = id.keyOrderTicket
         return true
     }
 

@@ -4,15 +4,27 @@ package import GrepvineDistCore
 /// Executes a connection's requests for the same key in order (docs/design/replication.md).
 ///
 /// Each pair of connection and key has a queue, and a request starts only when the previous one in
-/// its queue has its reply. Requests for other keys do not wait.
+/// its queue has its reply. The requests that have waited can then run as one atomic command.
+/// Requests for other keys do not wait.
 package struct PerKeySequencer {
     /// A request that is waiting for earlier requests on the same connection and key.
     package struct QueuedRequest {
         package let request: Request
         package let id: RequestID
-        package var deadline: Instant
+        /// The request as an atomic command, if the front end takes the reply of that too.
+        package let command: AtomicCommand?
+        package fileprivate(set) var deadline: Instant
         /// Whether the client set the deadline, and relies on the request not starting after it.
         let hasClientDeadline: Bool
+
+        /// The command with which the request can join a batch, which runs at QUORUM.
+        fileprivate func batchable(_ configuration: borrowing NodeConfiguration) -> AtomicCommand? {
+            switch request {
+            case .atomic(_, let command): command.isBatchable ? command : nil
+            default:
+                request.isAtQuorum(configuration) && command?.isBatchable == true ? command : nil
+            }
+        }
     }
 
     /// The requests that wait behind the one in flight for a connection and key.
@@ -23,6 +35,8 @@ package struct PerKeySequencer {
         /// The newest version that the connection has written to the key since this queue was
         /// created.
         var lastWritten = Version.zero
+        /// Whether the latest request has failed.
+        var hasFailed = false
 
         var first: QueuedRequest? { next < waiting.count ? waiting[next] : nil }
 
@@ -62,8 +76,8 @@ package struct PerKeySequencer {
     /// - Parameter isHeld: Queues the request even if it could start, so that it forms one batch
     ///   with the commands that follow it.
     package mutating func admit(
-        _ queueID: UInt64, _ request: Request, _ id: RequestID, deadline: Instant,
-        hasClientDeadline: Bool = false, isHeld: Bool = false
+        _ queueID: UInt64, _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil,
+        deadline: Instant, hasClientDeadline: Bool = false, isHeld: Bool = false
     ) -> Bool {
         if isIdle(queueID) {
             markBusy(queueID)
@@ -72,7 +86,8 @@ package struct PerKeySequencer {
         }
         queues[queueID, default: RequestQueue()].waiting.append(
             QueuedRequest(
-                request: request, id: id, deadline: deadline, hasClientDeadline: hasClientDeadline))
+                request: request, id: id, command: command, deadline: deadline,
+                hasClientDeadline: hasClientDeadline))
         bytes += request.valueBytes
         return false
     }
@@ -80,7 +95,9 @@ package struct PerKeySequencer {
     /// Records that the queue's request in flight has its reply, which lets the next request start.
     ///
     /// - Parameter version: The version that the request wrote, or `.zero`.
-    package mutating func complete(_ queueID: UInt64, wrote version: Version) {
+    package mutating func complete(
+        _ queueID: UInt64, wrote version: Version, hasFailed: Bool = false
+    ) {
         guard !queues.isEmpty, let index = queues.index(forKey: queueID) else {
             return busy.remove(queueID)
         }
@@ -89,30 +106,13 @@ package struct PerKeySequencer {
             return busy.remove(queueID)
         }
         queues.values[index].lastWritten = max(queues.values[index].lastWritten, version)
+        queues.values[index].hasFailed = hasFailed
         ready.append(queueID)
     }
 
-    /// Gives the requests that are waiting in a queue more time, because the request ahead of them
-    /// was delayed.
-    package mutating func extendDeadlines(in queueID: UInt64, by delay: Duration) {
-        guard let index = queues.index(forKey: queueID) else { return }
-        for position in queues.values[index].waiting.indices {
-            let waiting = queues.values[index].waiting[position]
-            guard !waiting.hasClientDeadline else { continue }
-            queues.values[index].waiting[position].deadline = waiting.deadline + delay
-        }
-    }
-
-    /// Restarts the timeouts of the requests that wait behind a slow command. Those that are half
-    /// over keep running, because the queue is not advancing.
-    mutating func restartTimeouts(in queueID: UInt64, _ timeout: Duration, at now: Instant) {
-        guard let index = queues.index(forKey: queueID) else { return }
-        let running = (now + timeout / 2)..<(now + timeout)
-        for position in queues.values[index].waiting.indices {
-            let waiting = queues.values[index].waiting[position]
-            guard !waiting.hasClientDeadline, running.contains(waiting.deadline) else { continue }
-            queues.values[index].waiting[position].deadline = running.upperBound
-        }
+    mutating func complete(_ queueID: UInt64, after response: Response) {
+        let hasFailed = if case .failure = response { true } else { false }
+        complete(queueID, wrote: response.version, hasFailed: hasFailed)
     }
 
     /// Whether any request may be waiting for an earlier one.
@@ -123,10 +123,18 @@ package struct PerKeySequencer {
 
     /// Dequeues the next request that may start, with the newest version that earlier requests in
     /// its queue wrote.
-    package mutating func takeReady() -> (waiting: QueuedRequest, after: Version)? {
+    ///
+    /// - Parameter deadline: The deadline of a request that starts now. After a failure, the wait
+    ///   counts instead, so that a long queue does not time out once for each request.
+    package mutating func takeReady(until deadline: Instant) -> (
+        waiting: QueuedRequest, after: Version
+    )? {
         guard let queueID = ready.popLast(), let index = queues.index(forKey: queueID),
-            let waiting = queues.values[index].first
+            var waiting = queues.values[index].first
         else { return nil }
+        if !waiting.hasClientDeadline, !queues.values[index].hasFailed {
+            waiting.deadline = deadline
+        }
         queues.values[index].removeFirst()
         bytes -= waiting.request.valueBytes
         return (waiting, queues.values[index].lastWritten)
@@ -138,45 +146,42 @@ package struct PerKeySequencer {
         guard let index = queues.index(forKey: queueID) else { return [] }
         var identical: [RequestID] = []
         while let waiting = queues.values[index].first, waiting.request == request {
-            identical.append(RequestID(session: waiting.id.session, number: waiting.id.number))
+            identical.append(waiting.id.withoutTicket)
             queues.values[index].removeFirst()
         }
         return identical
     }
 
-    /// Dequeues the consecutive atomic commands at the front of the queue, so that they run in one
-    /// batch with the command that is starting.
-    mutating func takeBatchableCommands(
-        _ queueID: UInt64, atMost limit: Int = maxBatchCount
-    ) -> [(operation: AtomicCommand, id: RequestID)] {
-        guard let index = queues.index(forKey: queueID) else { return [] }
-        var taken: [(AtomicCommand, RequestID)] = []
-        var size = 0
-        while taken.count < limit, size < Self.maxBatchBytes,
-            let waiting = queues.values[index].first,
-            case .atomic(_, let command) = waiting.request, command.isBatchable
-        {
-            taken.append(
-                (command, RequestID(session: waiting.id.session, number: waiting.id.number)))
-            size += command.size
-            queues.values[index].removeFirst()
-        }
-        bytes -= size
-        return taken
-    }
-
-    /// Returns the consecutive atomic commands at the front of the queue, without dequeuing them.
-    func batchableCommands(_ queueID: UInt64) -> [AtomicCommand] {
+    /// Returns the commands of the consecutive requests at the front of the queue that can run in
+    /// one batch with the command that is starting.
+    package func batchableCommands(
+        _ queueID: UInt64, atMost limit: Int = maxBatchCount,
+        _ configuration: borrowing NodeConfiguration
+    ) -> [AtomicCommand] {
         guard let queue = queues[queueID] else { return [] }
-        var commands: [AtomicCommand] = []
-        for waiting in queue.waiting[queue.next...].prefix(Self.maxBatchCount) {
-            guard case .atomic(_, let command) = waiting.request, command.isBatchable else { break }
+        var (commands, size): ([AtomicCommand], Int) = ([], 0)
+        for waiting in queue.waiting[queue.next...].prefix(limit) {
+            guard size < Self.maxBatchBytes, let command = waiting.batchable(configuration) else {
+                break
+            }
             commands.append(command)
+            size += command.size
         }
         return commands
     }
 
-    static let maxBatchCount = 255
+    /// Dequeues the first requests of a queue, which have joined a batch.
+    mutating func take(_ count: Int, from queueID: UInt64) -> [RequestID] {
+        guard let index = queues.index(forKey: queueID) else { return [] }
+        return (0..<count).compactMap { _ in
+            guard let waiting = queues.values[index].first else { return nil }
+            bytes -= waiting.request.valueBytes
+            queues.values[index].removeFirst()
+            return waiting.id.withoutTicket
+        }
+    }
+
+    package static let maxBatchCount = 255
     private static let maxBatchBytes = 1 << 20
 
     package mutating func releaseSpareCapacity() {
@@ -194,6 +199,16 @@ extension Request {
             .expire(let key, _, _), .atomic(let key, _):
             key
         default: nil
+        }
+    }
+
+    /// Whether this is a plain read, set or delete at QUORUM.
+    package func isAtQuorum(_ configuration: borrowing NodeConfiguration) -> Bool {
+        switch self {
+        case .get(_, let level, _): level ?? configuration.readConsistency == .quorum
+        case .set(_, _, _, _, let level, _), .delete(_, let level, _):
+            level ?? configuration.writeConsistency == .quorum
+        default: false
         }
     }
 

@@ -10,6 +10,8 @@ package struct ReplySizeEstimator {
 
     /// The most bytes that the commands of one batch may copy or search.
     private static let maxBatchWork = 32 << 20
+    /// The most bytes that the GETs of one batch may return.
+    private static let maxBatchStrings = 1 << 20
 
     package init() {}
 
@@ -51,12 +53,24 @@ package struct ReplySizeEstimator {
         var (count, replySize) = (0, 0)
         var work = replica.workSize(of: command, on: key)
         let isLarge = work >= MemoryBudget.largeSize
-        if work > TimeSlice.quickSize {
-            let (timeout, now) = (context.timeouts.operation, context.now.instant)
-            context.replies.order.restartTimeouts(in: id.keyOrderTicket, timeout, at: now)
-        }
         if isLarge, replica.lacksSpace(for: command, on: key, context) { return [] }
-        for next in context.replies.order.batchableCommands(id.keyOrderTicket) {
+        let waiting = context.replies.order.batchableCommands(
+            id.keyOrderTicket, context.configuration)
+        // The size of a string that is not stored here is unknown until the batch has replaced it.
+        let partition = Partition(of: key)
+        var length = context.isOwner(of: partition) ? replica.valueLength(of: key, partition) : nil
+        var stringBytes = 0
+        func fits(_ command: AtomicCommand) -> Bool {
+            switch command.definition?.route {
+            case .value: stringBytes += length ?? Self.maxBatchStrings / 2
+            case .set, .setWithTTL: length = max(length ?? 0, command.size)
+            default: length = length.map { $0 + command.size }
+            }
+            return stringBytes < Self.maxBatchStrings
+        }
+        guard fits(command) else { return [] }
+        for next in waiting {
+            guard fits(next) else { break }
             // Only the first command has reserved memory for a large value.
             let size = replica.workSize(of: next, on: key)
             work += size
@@ -68,7 +82,7 @@ package struct ReplySizeEstimator {
             }
             count += 1
         }
-        return context.replies.order.takeBatchableCommands(id.keyOrderTicket, atMost: count)
+        return Array(zip(waiting, context.replies.order.take(count, from: id.keyOrderTicket)))
     }
 
     /// Estimates the memory in bytes that the reply to a single-key command takes.
@@ -85,7 +99,7 @@ package struct ReplySizeEstimator {
         _ transaction: Transaction, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> ReplyEstimate {
         var estimate = ReplyEstimate()
-        for arguments in transaction.nonBlockingCommands {
+        for arguments in transaction.commands {
             let name = String(decoding: arguments.first ?? [], as: UTF8.self).lowercased()
             let command = AtomicCommand([Array(name.utf8)] + arguments.dropFirst(2))
             guard ReadExtent(of: command) != nil else { continue }
@@ -139,13 +153,12 @@ package struct ReplySizeEstimator {
 }
 
 extension Transaction {
-    /// The commands whose replies can be estimated. A blocking command would hold its reservation
-    /// for as long as it blocks.
-    fileprivate var nonBlockingCommands: [[[UInt8]]] {
+    /// The commands whose replies can be estimated.
+    fileprivate var commands: [[[UInt8]]] {
         switch body {
         case .commands(let commands): commands
-        case .command(let command) where blockTimeout == nil: [command]
-        case .command, .script: []
+        case .command(let command): [command]
+        case .script: []
         }
     }
 }

@@ -324,9 +324,9 @@ public enum NodeEviction: String, Sendable, CaseIterable {
 
 /// A node's timeouts for reads, writes and greps.
 public struct NodeTimeouts: Sendable {
-    /// The time limit for a read or write, unless the client's deadline is shorter. Default: 5
-    /// seconds.
-    public var operation = Duration.seconds(5)
+    /// The time limit for a read or write, unless the client's deadline is shorter. Default: 4
+    /// seconds, so that the error arrives before a Redis library gives up and repeats the command.
+    public var operation = Duration.seconds(4)
     /// The interval after which a request to an unresponsive replica is retried. Default: 500 ms.
     public var retry = Duration.milliseconds(500)
     /// The time after which a grep whose client sets no deadline stops if it makes no progress.

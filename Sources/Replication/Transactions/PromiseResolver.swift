@@ -19,6 +19,8 @@ package struct PromiseResolver {
         /// The keys of the commit record's parts, and those that have not been read yet.
         var parts: [Key] = []
         var unreadParts: ArraySlice<Key> = []
+        /// The records that have yet to be rebuilt from deltas.
+        var deltas: [Key: DeltaRecovery] = [:]
     }
 
     private var recoveries: [CommitRecord.ID: TransactionRecovery] = [:]
@@ -114,9 +116,37 @@ package struct PromiseResolver {
             return replica.freeIntents(of: transaction)
         }
         let parts = record.records.filter { $0.contentType == .commit }.map(\.key)
-        recoveries[transaction] = TransactionRecovery(
-            value: value, unwritten: parts.isEmpty ? record.records[...] : [], parts: parts,
-            unreadParts: parts[...])
+        var recovery = TransactionRecovery(value: value, parts: parts, unreadParts: parts[...])
+        for entry in record.records where parts.isEmpty {
+            guard let delta = record.deltas[entry.key] else {
+                recovery.unwritten.append(entry)
+                continue
+            }
+            let owners = context.topology?.owners(of: Partition(of: entry.key)) ?? []
+            recovery.deltas[entry.key] = DeltaRecovery(entry, delta, owners: owners)
+            for owner in owners {
+                context.read(
+                    entry.key, under: nil, for: .deltaBase(transaction, owner: owner),
+                    until: context.operationDeadline)
+            }
+        }
+        recoveries[transaction] = recovery
+        if recovery.deltas.isEmpty { continueRecovery(of: transaction, &context, &replica) }
+    }
+
+    /// Handles one owner's record of a key that the commit record has as a delta.
+    package mutating func handleDeltaBase(
+        _ outcome: ReadCoordinator.Outcome, of key: Key, from owner: NodeID,
+        for transaction: CommitRecord.ID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        switch recoveries[transaction]?.deltas[key]?.receive(outcome, from: owner) {
+        case nil, .wait: return
+        case .write(let record): recoveries[transaction]?.unwritten.append(record)
+        case .failed: recoveries[transaction]?.hasFailed = true
+        }
+        recoveries[transaction]?.deltas[key] = nil
+        guard recoveries[transaction]?.deltas.isEmpty == true else { return }
         continueRecovery(of: transaction, &context, &replica)
     }
 

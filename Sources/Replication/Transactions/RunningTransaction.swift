@@ -27,14 +27,13 @@ package struct RunningTransaction: Sendable {
     }
 
     package let request: RequestID
-    var transaction: Transaction
-    /// The transaction's declared keys, which are expensive to derive from its commands.
-    let keys: [Key]
+    /// The transaction itself, followed by those of its pipeline that may fit into a group.
+    let members: [TransactionGroup.Member]
     /// The size of the arguments in bytes.
     let size: Int
     /// Whether the transaction replaces its keys without looking at their values, as MSET does.
     let isBlind: Bool
-    /// When the transaction stops retrying or blocking and replies to the client.
+    /// When the transaction stops retrying and replies to the client.
     var deadline: Instant
     var stage = Stage.reading
     /// Number of reads or writes in flight.
@@ -48,12 +47,16 @@ package struct RunningTransaction: Sendable {
     var readKeys: [Key] = []
     /// The sizes of the values that a blind transaction has not kept.
     var skippedSizes: [Key: Int] = [:]
+    /// The records from which the deltas of the writes are computed.
+    var bases: [Key: Record] = [:]
     var bytesRead = 0
     /// The most bytes that an earlier attempt has read.
     var earlierBytesRead = 0
     /// The keys that later steps will read, and the records that they will write.
     var unread: ArraySlice<Key> = []
     var unwritten: ArraySlice<Record> = []
+    /// The records that have been written, and have yet to reach this node's zone.
+    var unconfirmed: ArraySlice<Record> = []
     /// References to the parts of the commit record, if it has any.
     var commitParts: [Record] = []
     var space = SpaceClaim()
@@ -61,8 +64,8 @@ package struct RunningTransaction: Sendable {
     var spaceDeadline = Instant.distantFuture
     /// Whether the transaction that was ahead of this one in the `TransactionQueue` has failed.
     var followsFailure = false
-    /// The queued transactions that commit together with the current attempt.
-    var followers: [TransactionFollower] = []
+    /// The transactions that commit together with the current attempt.
+    var group = TransactionGroup()
     /// Whether the transaction was in a group that could not commit, and joins no other.
     var runsAlone = false
     /// The ID of the transaction's commit record, assigned when the transaction first takes Paxos
@@ -80,31 +83,29 @@ package struct RunningTransaction: Sendable {
     var versionWithMissingChunks: Version?
     /// The failure of a read or write in the current attempt, if any.
     var failure: Failure?
-    var reply = CommandReply.null
+    /// The replies of this transaction and of the followers in its group.
+    var replies: [CommandReply] = []
+    var rewrittenCommand: [[UInt8]]?
     var messages: [(channel: [UInt8], payload: [UInt8])] = []
     var receivers = ReceiverCounts()
-    /// Whether the keys are read without locking them (without intents). A blocking command such as
-    /// BLPOP first checks in this way whether it has anything to write, and a transaction that only
-    /// reads needs no locks unless its keys keep changing.
+    /// Whether the keys are read without locking them (without intents). A blocking command that
+    /// expects no data checks in this way whether it has anything to write, and a transaction that
+    /// only reads needs no locks unless its keys keep changing.
     var isProbing: Bool
     /// Whether the transaction runs on the worker thread.
     var isLong = false
-    /// Number of restarts, after conflicts or while blocked.
-    var attempts = 0
-    /// Number of restarts after conflicts since the transaction started or last blocked.
+    /// Number of restarts after conflicts.
     var conflicts = 0
-    /// Whether the transaction is paused, or has been woken early by a write to one of its keys.
-    var pauseState = PauseState.none
-    /// The keys on which a blocking command is waiting.
-    var blockedKeys: Set<KeyHash> = []
+    /// Whether the transaction waits for a timer to start its next attempt.
+    var isPaused = false
 
     /// The time of the runs that have asked for more keys.
     var discoveryTime = Duration.zero
 
-    /// The number of declared keys plus the size of the arguments in KiB.
-    var weight: Int { keys.count + size >> 10 }
-
-    enum PauseState { case none, paused, woken }
+    var transaction: Transaction { members[0].transaction }
+    /// The transaction's declared keys.
+    var keys: [Key] { members[0].keys }
+    var weight: Int { members[0].weight }
 
     /// Records the outcome of reading one key. Returns true once no read is outstanding.
     mutating func recordRead(_ key: Key, _ outcome: ReadCoordinator.Outcome) -> Bool {
@@ -140,8 +141,8 @@ package struct RunningTransaction: Sendable {
         earlierBytesRead = max(earlierBytesRead, bytesRead)
         (stage, failure, bytesRead) = (.reading, nil, 0)
         (values, versions, skippedSizes, readKeys) = ([:], [:], [:], [])
-        (unread, unwritten, writes, followers) = ([], [], TransactionWrites(), [])
-        (chunks, provisional) = (TransactionChunkState(), nil)
+        (unread, unwritten, writes, group) = ([], [], TransactionWrites(), TransactionGroup())
+        (chunks, provisional, bases) = (TransactionChunkState(), nil, [:])
         // The next attempt may abort because of WATCH, and must then publish nothing.
         messages = []
     }
@@ -160,11 +161,6 @@ package struct RunningTransaction: Sendable {
 
     /// Whether the attempt has not had its last run.
     var mayRunAgain: Bool { stage == .reading || stage == .waitingForWorker || stage == .executing }
-
-    /// Whether this is a blocking command, such as BLPOP, that has found no data and is waiting.
-    package var isBlocked: Bool {
-        transaction.blockTimeout != nil && isProbing && attempts > 0 && stage == .reading
-    }
 }
 
 extension RunningTransaction {
@@ -176,6 +172,8 @@ extension RunningTransaction {
     /// and the bytes of chunks and undeclared keys.
     static let maxBriefKeys = 8 * maxStepKeys
     static let maxBriefBytes = 1 << 20
+    /// The most deltas in a commit record. Its recovery reads all of their bases at once.
+    static let maxDeltas = 128
 }
 
 extension ArraySlice {

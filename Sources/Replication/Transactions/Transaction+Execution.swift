@@ -1,9 +1,9 @@
 package import GrepvineDataTypes
-import GrepvineDistCore
+package import GrepvineDistCore
 
 extension Transaction {
     /// The distinct keys that are known before execution: key arguments and watched keys.
-    var keys: [Key] {
+    package var keys: [Key] {
         var named: [Key] = []
         var database = database
         switch body {
@@ -18,6 +18,7 @@ extension Transaction {
         }
         // Invalid keys are skipped here and rejected when accessed, because a script may
         // use a `KEYS` entry only as a string.
+        if named.count == 1, watched.isEmpty { return Key.isValid(named[0].bytes) ? named : [] }
         var seen: Set<Key> = []
         return (named + watched.keys.sorted()).filter {
             Key.isValid($0.bytes) && seen.insert($0).inserted
@@ -25,12 +26,19 @@ extension Transaction {
     }
 
     /// The total size of the commands or the script's arguments in bytes.
-    var size: Int {
+    package var size: Int {
         switch body {
         case .commands(let commands): commands.joined().reduce(0) { $0 + $1.count }
         case .command(let arguments), .script(_, _, let arguments):
             arguments.reduce(0) { $0 + $1.count }
         }
+    }
+
+    /// The keys in which a blocking command looks for data.
+    package var awaitedKeys: [Key] {
+        guard case .command(let command) = body else { return [] }
+        let isMove = CommandDefinition.named(command[0])?.traits.contains(.waitsForFirstKey)
+        return Array(keys.prefix(isMove == true ? 1 : .max))
     }
 
     /// Whether the transaction replaces its keys whatever they contain, so that their values need
@@ -41,7 +49,7 @@ extension Transaction {
     }
 
     /// Whether no command can write or publish, whatever the data.
-    var onlyReads: Bool {
+    package var onlyReads: Bool {
         func reads(_ command: [[UInt8]]) -> Bool {
             guard let definition = CommandDefinition.named(command[0]) else { return false }
             return !definition.isWrite && !definition.traits.contains(.publishes)

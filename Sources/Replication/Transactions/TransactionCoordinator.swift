@@ -18,9 +18,7 @@ package struct TransactionCoordinator {
 
     package init() {}
 
-    /// Number of commands, such as BLPOP, that wait for data.
-    package var blockedCount: Int { transactions.values.count(where: \.isBlocked) }
-    package var hasRequestsInFlight: Bool { blockedCount < transactions.count }
+    package var hasRequestsInFlight: Bool { !transactions.isEmpty }
 
     /// A lower bound on the timestamps that the transactions may still write.
     package var lowestBallot: HybridTimestamp? {
@@ -45,20 +43,21 @@ package struct TransactionCoordinator {
             context.budget.release(MemoryHolder(.transactions, request))
         }
         guard context.requireClusterTime(request) else { return }
-        let duration = transaction.blockTimeout ?? context.timeouts.operation
         let id = context.nextID()
         let keys = transaction.keys
-        for key in keys { context.hotKeys.record(key) }
-        // A tracking client and WATCH rely on locks. A single node gains nothing without them.
-        let isOptimistic =
-            !context.isSoleOwner && transaction.tracking == .none && transaction.watched.isEmpty
-            && transaction.onlyReads
+        var members = [TransactionGroup.Member(transaction, keys: keys, of: id)]
+        var weight = members[0].weight
+        for next in transaction.pipeline {
+            let member = TransactionGroup.Member(next, keys: next.keys, of: id)
+            weight += member.weight
+            guard weight <= TransactionGroup.maxWeight else { break }
+            members.append(member)
+        }
+        for member in members { for key in member.keys { context.hotKeys.record(key) } }
         transactions[id] = RunningTransaction(
-            request: request, transaction: transaction, keys: keys,
-            size: transaction.size, isBlind: transaction.isBlind,
-            deadline: duration == .seconds(Int64.max)
-                ? .distantFuture : context.now.instant + duration,
-            isProbing: transaction.blockTimeout != nil || isOptimistic)
+            request: request, members: members, size: transaction.size,
+            isBlind: transaction.isBlind, deadline: context.operationDeadline,
+            isProbing: startsWithoutLocks(members, context, replica))
         transactions[id]?.hold(0, &context)
         if keys.count > RunningTransaction.maxBriefKeys {
             transactions[id]?.isLong = true
@@ -66,15 +65,37 @@ package struct TransactionCoordinator {
         }
         // A single node completes each transaction before it starts the next.
         if transactions[id]?.isProbing == true || context.isSoleOwner {
-            read(keys, for: id, &context, &replica)
+            beginAttempt(id, &context, &replica)
         } else {
-            enqueue(id)
+            enqueue(id, &context, &replica)
         }
     }
 
-    private mutating func enqueue(_ id: UInt64) {
-        guard let run = transactions[id] else { return }
-        transactionQueue.add(id, keys: run.keys, weight: run.weight)
+    private func startsWithoutLocks(
+        _ members: [TransactionGroup.Member], _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        let transaction = members[0].transaction
+        if transaction.blockTimeout != nil {
+            return transaction.onlyReads
+                || !transaction.awaitedKeys.contains {
+                    transactionQueue.contains($0)
+                        || replica.valueLength(of: $0, Partition(of: $0)) > 0
+                }
+        }
+        // A tracking client and WATCH rely on locks. A single node gains nothing without them.
+        return !context.isSoleOwner && transaction.tracking == .none && transaction.watched.isEmpty
+            && members.allSatisfy(\.transaction.onlyReads)
+    }
+
+    private mutating func enqueue(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let members = transactions[id]?.members else { return }
+        var (keys, seen) = (members[0].keys, Set<Key>())
+        if members.count > 1 { keys = members.flatMap(\.keys).filter { seen.insert($0).inserted } }
+        transactionQueue.add(id, keys: keys, weight: members.reduce(0) { $0 + $1.weight })
+        joinGroupInProgress(id, &context, &replica)
     }
 
     /// Starts a transaction whose turn has come. Waiting does not count towards its timeout, unless
@@ -83,22 +104,21 @@ package struct TransactionCoordinator {
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        if run.transaction.blockTimeout == nil {
-            guard !run.followsFailure || context.now.instant < run.deadline else {
-                return finishTransaction(id, .failure(.queueTimeout), &context, &replica)
-            }
-            transactions[id]?.renewDeadline(context)
+        guard !run.followsFailure || context.now.instant < run.deadline else {
+            return finishTransaction(id, .failure(.queueTimeout), &context, &replica)
         }
+        transactions[id]?.renewDeadline(context)
         refreshSpaceReports(&context)
-        read(formGroup(ledBy: id, context, replica), for: id, &context, &replica)
+        beginAttempt(id, &context, &replica)
     }
 
-    /// Begins an attempt by reading its declared keys.
-    private mutating func read(
-        _ keys: [Key], for id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    /// Begins an attempt by reading the declared keys of the transaction and of its followers.
+    private mutating func beginAttempt(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
+        let keys = formGroup(ledBy: id, context, replica)
         guard let run = transactions[id] else { return }
-        if !run.isBlind, run.followers.isEmpty, keys.count > 4 || replica.store.hasLargeRecords {
+        if !run.isBlind, run.group.isEmpty, keys.count > 4 || replica.store.hasLargeRecords {
             var bytes = 0
             for key in keys { bytes += replica.valueLength(of: key, Partition(of: key)) }
             let isTooLarge = bytes > context.limits.maxTransactionReads
@@ -148,7 +168,7 @@ package struct TransactionCoordinator {
         let keys = run.unread.takeStep(keys: context.stepKeys) {
             isLocal ? 0 : replica.expectedLength(of: $0, context)
         }
-        run.outstanding = keys.count
+        run.outstanding += keys.count
         if run.stage == .reading { run.readKeys += keys.filter { !InternalKey.contains($0.bytes) } }
         if !run.isProbing {
             context.takeLead(afterConflicts: run.conflicts)
@@ -207,6 +227,11 @@ package struct TransactionCoordinator {
             }
             return evaluate(id, &context, &replica)
         }
+        if case .value(let record) = outcome, record.value.count >= context.limits.minDeltaSize,
+            !context.isSoleOwner
+        {
+            transactions[id]?.keepAsBase(record)
+        }
         // Mutate in place: copying thousands of values once per key would take seconds.
         guard transactions[id]?.recordRead(key, outcome) == true else { return }
         takeNextStep(id, &context, &replica)
@@ -246,36 +271,30 @@ package struct TransactionCoordinator {
             run.versions[$0.key]?.isUnchanged(since: $0.value) == true
         }
         guard isUnchanged else {
-            finishTransaction(id, .atomic(.null, .zero), &context, &replica)
+            transactions[id]?.replies = [.null]
+            finishTransaction(id, .atomic(.ok, .zero), &context, &replica)
             return nil
         }
         if !run.isLong, run.chunks.bytes <= RunningTransaction.maxBriefBytes,
             run.discoveryTime <= context.briefRunTime
         {
-            let execution = execute(id, run, on: run.completeValues, &context, &replica)
+            let execution = TransactionTask(id, run, isBrief: true, &context)
+                .execute(context.scriptEngine, clock: context.configuration.cpuClock) {
+                    replica.localValue(of: $0, &context)
+                }
             if execution.meter.exceeded != .time { return execution }
         }
         beginLongRun(id, &context, &replica)
         return nil
     }
 
-    private func execute(
-        _ id: UInt64, _ run: RunningTransaction, on values: [Key: StoredValue?],
-        _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) -> TransactionExecution {
-        TransactionTask(id, run, on: values, isBrief: true, &context)
-            .execute(context.scriptEngine, clock: context.configuration.cpuClock) {
-                replica.localValue(of: $0, &context)
-            }
-    }
-
-    /// Continues after a run. Depending on the result, the transaction reads more keys, blocks,
-    /// replies or commits.
+    /// Continues after a run. Depending on the result, the transaction reads more keys, replies or
+    /// commits.
     private mutating func handle(
         _ execution: TransactionExecution, of id: UInt64, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        if !execution.isFinal { dissolveGroup(ledBy: id) }
+        transactions[id]?.group.truncate(to: execution.replies.count - 1)
         if let old = transactions[id]?.provisional, transactions[id]?.isLong == true {
             context.effects.append(.discard(old))
         }
@@ -297,10 +316,7 @@ package struct TransactionCoordinator {
         transactions[id]?.record(execution, &context)
         if startCountingReceivers(for: id, &context) { return }
         guard var run = transactions.removeValue(forKey: id) else { return }
-        var changes = execution.changes
-        if !run.followers.isEmpty {
-            executeFollowers(of: &run, after: execution, &changes, &context, &replica)
-        }
+        let changes = execution.changes
         let hasChanges = !changes.isEmpty || execution.writes != nil
         if hasChanges, !run.isProbing {
             run.writes =
@@ -309,9 +325,9 @@ package struct TransactionCoordinator {
         }
         transactions[id] = run
         guard hasChanges else {
-            if run.transaction.blockTimeout != nil {
-                transactions[id]?.transaction.rewrite(execution.rewrittenCommand)
-            } else if run.isProbing, run.readKeys.count > 1 {
+            // A blocking command that has found nothing is woken by any change after its reads.
+            let willBlock = run.transaction.blockTimeout != nil && run.replies[0] == .null
+            if run.isProbing, run.readKeys.count > 1, !willBlock {
                 transactions[id]?.stage = .validating
                 transactions[id]?.unread = run.readKeys[...]
                 return continueReading(id, &context, &replica)
@@ -334,8 +350,8 @@ package struct TransactionCoordinator {
         longRuns.removeAll { $0 == id }
         transactions[id]?.isProbing = false
         transactions[id]?.reset()
-        guard context.isSoleOwner, let keys = transactions[id]?.keys else { return enqueue(id) }
-        read(keys, for: id, &context, &replica)
+        guard context.isSoleOwner else { return enqueue(id, &context, &replica) }
+        beginAttempt(id, &context, &replica)
     }
 
     /// Ends an attempt that wrote all of its records or, with a failure, none of them.
@@ -349,15 +365,11 @@ package struct TransactionCoordinator {
             if failure.code == .conflict { return retryAfterConflict(id, &context, &replica) }
             dissolveGroup(ledBy: id)
             // The failure may be due to a follower, so the leader tries again alone.
-            return !run.followers.isEmpty && context.now.instant < run.deadline
+            return !run.group.isEmpty && context.now.instant < run.deadline
                 ? pause(id, for: .zero, &context, &replica)
                 : finishTransaction(id, .failure(failure), &context, &replica)
         }
-        // A blocking command that has found no data may have written a new consumer.
-        if run.transaction.blockTimeout != nil, run.reply == .null {
-            return block(id, &context, &replica)
-        }
-        finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
+        finishTransaction(id, .atomic(.ok, .zero), &context, &replica)
     }
 
     /// Releases the transaction's locks (intents) on the keys that it does not write, its commit
@@ -391,7 +403,8 @@ package struct TransactionCoordinator {
         transactionQueue.remove(id)
     }
 
-    /// Removes the transaction and replies to its client.
+    /// Removes the transaction and replies to its client. After an `.atomic` response, each member
+    /// of its group gets its own reply.
     ///
     /// - Parameter isResolved: False if writes of the transaction may still be applied. Its key
     ///   locks (intents) then remain, and the replicas complete or abort it.
@@ -403,8 +416,6 @@ package struct TransactionCoordinator {
         guard let run = transactions.removeValue(forKey: id) else { return }
         if run.isLong { context.effects.append(.discard(run)) }
         spaceReservations.release(run.space)
-        context.budget.release(run.holder)
-        context.metrics.atomicCommands += 1
         var hasSucceeded = false
         if case .atomic = response {
             hasSucceeded = true
@@ -412,15 +423,15 @@ package struct TransactionCoordinator {
                 context.events.append(.publish(payload, to: channel))
             }
         }
-        context.reply(response, to: run.request)
+        // If it is certain that nothing was written, the followers stay queued.
+        let followers = hasSucceeded || !isResolved ? run.group.followers[...] : []
+        let ids = reply(response, to: run, followedBy: followers, &context)
         if run.transaction.tracking != .none {
             let tracked = TrackedTransaction(run, succeeded: hasSucceeded)
             context.events.append(.trackedTransactionFinished(tracked))
         }
-        // If it is certain that nothing was written, the followers stay queued.
-        let followers = hasSucceeded || !isResolved ? run.followers : []
-        let successors =
-            finishFollowers(followers, response, &context) + transactionQueue.remove(id)
+        // In reverse order, no follower becomes ready before it is removed.
+        let successors = ids.reversed().flatMap { transactionQueue.remove($0) }
         if !hasSucceeded {
             for successor in successors { transactions[successor]?.followsFailure = true }
         }
@@ -433,18 +444,12 @@ package struct TransactionCoordinator {
     ) {
         context.metrics.atomicCommandRetries += 1
         // Writers could otherwise starve a transaction that only reads.
-        if let run = transactions[id], run.isProbing, run.transaction.blockTimeout == nil,
-            run.conflicts > 0 || run.isLong
-        {
+        if let run = transactions[id], run.isProbing, run.conflicts > 0 || run.isLong {
             transactions[id]?.conflicts = 0
             transactions[id]?.discoveryTime = .zero
             return beginLocking(id, &context, &replica)
         }
         guard let run = transactions[id], context.now.instant < run.deadline else {
-            // A blocking command has consumed nothing, so it ends like an ordinary timeout.
-            if transactions[id]?.transaction.blockTimeout != nil {
-                return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
-            }
             let text =
                 "timed out retrying after conflicts with concurrent writes; nothing was written"
             return finishTransaction(id, .failure(Failure(.conflict, text)), &context, &replica)
@@ -454,21 +459,21 @@ package struct TransactionCoordinator {
         transactions[id]?.discoveryTime = .zero
         // The backoff is measured in round trips, because distant nodes take longer to resolve a
         // conflict.
-        let roundTrip = context.nearestRoundTrip
-        let backoff = Backoff(from: roundTrip * 2, to: roundTrip * 64)
-        let maxRoundTrips = UInt64((backoff.delay(doublings: run.attempts) / roundTrip).rounded())
+        let roundTrip = context.quorumRoundTrip
+        let limit = max(roundTrip * 2, min(roundTrip * 64, context.timeouts.retry))
+        let longest = Backoff(from: roundTrip * 2, to: limit).delay(doublings: run.conflicts)
         let random = FastHash.fold(context.nextID(), context.clock.origin)
-        pause(id, for: roundTrip * Int(1 + random % maxRoundTrips), &context, &replica)
+        let roundTrips = 1 + random % UInt64((longest / roundTrip).rounded())
+        pause(id, for: roundTrip * Int(roundTrips), &context, &replica)
     }
 
-    mutating func pause(
+    private mutating func pause(
         _ id: UInt64, for duration: Duration, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         releaseIntents(id, &context, &replica)
-        transactions[id]?.attempts += 1
         transactions[id]?.reset()
-        transactions[id]?.pauseState = .paused
+        transactions[id]?.isPaused = true
         context.schedule(.transactionRetry(id), after: duration)
     }
 
@@ -477,22 +482,23 @@ package struct TransactionCoordinator {
     ) {
         guard let run = transactions[id] else { return }
         if run.stage == .reserving { return repeatSpaceQueries(of: id, &context, &replica) }
-        guard run.pauseState != .none else { return }
-        if run.isProbing, context.slice.isOver { return context.postpone(.probeDue(id)) }
-        transactions[id]?.pauseState = .none
-        read(formGroup(ledBy: id, context, replica), for: id, &context, &replica)
+        guard run.isPaused else { return }
+        transactions[id]?.isPaused = false
+        beginAttempt(id, &context, &replica)
     }
 
-    /// Cancels the transactions of a disconnected client. Transactions that have started to write
-    /// continue, but neither retry nor block again.
+    /// Cancels the transactions of a disconnected client. Those that have started to write, alone
+    /// or in a group, continue but do not retry.
     package mutating func sessionClosed(
         _ session: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        for id in transactions.keys.sorted() {
-            guard let run = transactions[id], run.request.session == session else { continue }
+        for id in transactions.filter({ $1.request.session == session }).keys.sorted() {
             transactions[id]?.deadline = context.now.instant
-            guard run.canBeCancelled else { continue }
+            guard let run = transactions[id], run.canBeCancelled, leaveGroup(id) else { continue }
             cancel(id, &context, &replica)
+            if run.transaction.blockTimeout != nil {
+                context.reply(.atomic(EmptyResult().reply, .zero), to: run.request)
+            }
         }
     }
 
@@ -543,17 +549,17 @@ extension TransactionCoordinator {
 
     /// Lets the first transaction that still needs the worker read its keys, or starts its run.
     private mutating func advanceLongRuns(_ context: inout NodeContext) {
-        longRuns.removeAll { transactions[$0].map { !$0.mayRunAgain || $0.isBlocked } ?? true }
+        longRuns.removeAll { transactions[$0].map { !$0.mayRunAgain } ?? true }
         guard executing == nil, let id = longRuns.first, let run = transactions[id] else { return }
         if run.stage == .waitingForWorker {
             transactions[id]?.stage = .reading
-            transactions[id]?.pauseState = .paused
+            transactions[id]?.isPaused = true
             transactions[id]?.renewDeadline(context)
             context.schedule(.transactionRetry(id), after: .zero)
         } else if run.stage == .executing {
             executing = id
             context.metrics.longTransactionRuns += 1
-            let task = TransactionTask(id, run, on: run.completeValues, isBrief: false, &context)
+            let task = TransactionTask(id, run, isBrief: false, &context)
             context.effects.append(.execute(task))
         }
     }
@@ -569,15 +575,14 @@ extension TransactionCoordinator {
         guard transactions[id]?.stage == .executing else { return }
         transactions[id]?.stage = .reading
         // A conflict may still follow, and the time of the run does not count against its retries.
-        if transactions[id]?.transaction.blockTimeout == nil, transactions[id]?.conflicts == 0 {
+        if transactions[id]?.conflicts == 0 {
             transactions[id]?.deadline = context.operationDeadline + execution.meter.time
         }
         handle(execution, of: id, &context, &replica)
     }
 
-    /// Reports the progress of long runs, and stops watching the keys on which no client is blocked
-    /// any more. Called every 100 ms.
-    package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    /// Reports the progress of long runs. Called every 100 ms.
+    package mutating func tick(_ context: inout NodeContext) {
         advanceLongRuns(&context)
         if executing != nil, nextProgressReport <= context.now.instant,
             let commit = longRuns.first.flatMap({ transactions[$0]?.commit })
@@ -585,8 +590,6 @@ extension TransactionCoordinator {
             nextProgressReport = context.now.instant + context.timeouts.retry
             context.reportProgress(of: commit)
         }
-        guard !replica.blockedKeys.isEmpty else { return }
-        replica.blockedKeys = transactions.values.reduce(into: []) { $0.formUnion($1.blockedKeys) }
     }
 }
 
@@ -599,7 +602,7 @@ extension NodeContext {
     var stepKeys: Int {
         let most = RunningTransaction.maxStepKeys
         guard !isSoleOwner else { return most }
-        return min(max(most / 4, Int(nearestRoundTrip.wholeMilliseconds) * 50), most)
+        return min(max(most / 4, Int(quorumRoundTrip.wholeMilliseconds) * 50), most)
     }
 }
 
@@ -663,16 +666,24 @@ extension RunningTransaction {
 
     /// Gives a transaction that has waited for others its whole time.
     mutating func renewDeadline(_ context: borrowing NodeContext) {
-        guard transaction.blockTimeout == nil else { return }
         deadline =
             context.now.instant + context.timeouts.operation * (1 + weight / Self.maxStepKeys)
     }
 
     /// Keeps the result of a complete run.
     mutating func record(_ execution: TransactionExecution, _ context: inout NodeContext) {
-        (reply, messages) = (execution.reply, execution.messages)
+        (replies, messages) = (execution.replies, execution.messages)
+        rewrittenCommand = execution.rewrittenCommand
         bytesRead += execution.chunkBytes
         hold(bytesKept + execution.meter.bytes, &context)
+    }
+
+    /// Keeps a record that was read, so that its next version can be sent as a delta.
+    mutating func keepAsBase(_ record: Record) {
+        guard !isProbing, !isBlind, bases.count < Self.maxDeltas,
+            !InternalKey.contains(record.key.bytes)
+        else { return }
+        bases[record.key] = record
     }
 
     /// The limit for one run. A long block gets enough time for ordinary commands.
@@ -712,6 +723,10 @@ extension TransactionCoordinator {
         _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
+        guard run.group.isEmpty else {
+            dissolveGroup(ledBy: id)
+            return pause(id, for: .zero, &context, &replica)
+        }
         let text: String
         switch limit {
         case .time: text = "\(run.timeLimit(context).wholeMilliseconds) ms (script-time-limit)"
@@ -805,7 +820,7 @@ extension RunningTransaction {
     }
 
     /// The values to execute the transaction on: those read, without the evicted collections.
-    fileprivate var completeValues: [Key: StoredValue?] {
+    var completeValues: [Key: StoredValue?] {
         chunks.evicted.reduce(into: values) { $0[$1] = .some(nil) }
     }
 }
@@ -959,7 +974,9 @@ extension TransactionCoordinator {
         let step = Array(run.unwritten.takeStep())
         let isPart = !step.isEmpty && step.count < run.writes.records.count
         var location = commitID
-        let commit = CommitRecord(id: commitID, records: step.isEmpty ? run.commitParts : step)
+        let commit = CommitRecord(
+            id: commitID, records: step.isEmpty ? run.commitParts : step,
+            deltas: isPart ? [:] : run.writes.deltas)
         if isPart {
             // The index of a part is never reused, so any node may delete a part at any time.
             location = CommitRecord.ID(
@@ -992,6 +1009,7 @@ extension TransactionCoordinator {
         run.stage = stage
         let step = run.unwritten.takeStep(keys: context.stepKeys)
         run.outstanding = step.count
+        if stage == .writing, run.waitsForZone { run.unconfirmed += step }
         transactions[id] = run
         reportProgress(of: run, &context)
         // Writes that have the same admission everywhere are sent in batches, and as deltas.
@@ -1001,7 +1019,8 @@ extension TransactionCoordinator {
                 record, for: .transaction(id, isCommitted: run.isCommitted),
                 isSingleRecord: stage == .writing && run.writes.records.count == 1,
                 admission: isReserved ? .reserved : run.writes.admission,
-                level: run.transaction.writeLevel, reservedOn: isReserved ? [] : run.space.granted)
+                level: run.transaction.writeLevel, reservedOn: isReserved ? [] : run.space.granted,
+                base: run.writes.chunkBases[record.key], delta: run.writes.deltas[record.key])
         }
     }
 
@@ -1014,6 +1033,13 @@ extension TransactionCoordinator {
         if let failure = isChunk ? outcome.chunkFailure(context) : outcome.failure(context) {
             transactions[id]?.failure = failure
         }
+        finishWrite(of: id, &context, &replica)
+    }
+
+    /// Counts the end of one write, or of the wait for it in this node's zone.
+    package mutating func finishWrite(
+        of id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         transactions[id]?.outstanding -= 1
         if transactions[id]?.outstanding == 0 { takeNextStep(id, &context, &replica) }
     }
@@ -1038,6 +1064,13 @@ extension TransactionCoordinator {
             return writeStep(.writing, of: id, &context)
         case _ where !run.unwritten.isEmpty: return writeStep(run.stage, of: id, &context)
         case .storingChunks: return commit(id, &context, &replica)
+        case .writing where !run.unconfirmed.isEmpty:
+            let step = transactions[id]?.unconfirmed.takeStep(keys: context.stepKeys) ?? []
+            transactions[id]?.outstanding = step.count
+            for record in step {
+                context.confirmInZone(record.key, record.version, for: .transaction(id))
+            }
+            return
         case .reading, .waitingForWorker, .executing, .validating, .reserving, .writing: break
         }
         if run.isCommitted, let commit = run.commit { context.deleteCommitRecords([commit.key]) }
@@ -1045,121 +1078,107 @@ extension TransactionCoordinator {
     }
 }
 
-/// A queued transaction that commits together with a running one, its leader.
-struct TransactionFollower {
-    let id: UInt64
-    var reply = CommandReply.null
-}
-
 /// Group commit (docs/design/atomic-commands.md). A transaction that starts an attempt also locks
-/// the keys of the transactions that wait only for it, executes them in order and writes the
-/// combined result.
+/// the keys of its pipeline and of the transactions that wait only for it.
 ///
 /// Followers stay in the `TransactionQueue`, behind their leader. A follower that is dropped from
 /// its group before anything is written therefore starts later like any other transaction.
 extension TransactionCoordinator {
-    /// Bounds on a group's weight and on the size of its values, which it must read in one step.
-    /// A value counts once for each member that accesses it, because all members execute without
-    /// a pause for the node's other work.
-    private static let maxGroupWeight = 256
-    private static let maxGroupBytes = RunningTransaction.maxStepBytes / 2
-    /// No further follower executes once the group's scripts have run for this long.
-    private static let maxGroupTime = Duration.milliseconds(25)
-
     /// Chooses the followers for a transaction's next attempt. Returns the keys of the whole group.
     private mutating func formGroup(
         ledBy id: UInt64, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> [Key] {
         guard let leader = transactions[id] else { return [] }
-        guard leader.mayJoinGroup, transactionQueue.hasSuccessors(id) else { return leader.keys }
-        var (keys, weight, bytes) = (leader.keys, leader.weight, 0)
-        var known = Set(keys)
-        for key in keys { bytes += replica.expectedLength(of: key, context) }
-        let followers = transactionQueue.followers(of: id, atMost: Self.maxGroupWeight) { next in
-            guard let run = transactions[next], run.mayJoinGroup, !run.followsFailure,
-                run.isBlind == leader.isBlind,
-                run.transaction.writeLevel == leader.transaction.writeLevel,
-                weight + run.weight <= Self.maxGroupWeight
-            else { return false }
-            var size = bytes
-            for key in run.keys { size += replica.expectedLength(of: key, context) }
-            guard size <= Self.maxGroupBytes else { return false }
-            for key in run.keys where known.insert(key).inserted { keys.append(key) }
-            (weight, bytes) = (weight + run.weight, size)
-            return true
+        let hasSuccessors = !leader.isProbing && transactionQueue.hasSuccessors(id)
+        guard leader.members.count > 1 || hasSuccessors, leader.mayJoinGroup else {
+            return leader.keys
         }
-        transactions[id]?.followers = followers.map { TransactionFollower(id: $0) }
+        var (keys, group) = (leader.keys, TransactionGroup())
+        func add(_ members: ArraySlice<TransactionGroup.Member>) -> Bool {
+            let added = group.add(members, after: leader.members[0]) {
+                replica.expectedLength(of: $0, context)
+            }
+            keys += added ?? []
+            return added != nil
+        }
+        _ = add(leader.members.dropFirst())
+        if hasSuccessors {
+            transactionQueue.forEachFollower(of: id, atMost: TransactionGroup.maxWeight) {
+                guard let run = transactions[$0], run.mayJoinGroup, !run.followsFailure else {
+                    return false
+                }
+                return add(run.members[...])
+            }
+        }
+        transactions[id]?.group = group
         return keys
     }
 
-    /// Executes the followers in order after their leader, and adds their writes to `changes`. Each
-    /// gets only its declared keys. The group ends before the first follower that needs more.
-    private mutating func executeFollowers(
-        of run: inout RunningTransaction, after leader: TransactionExecution,
-        _ changes: inout [Key: StoredValue?], _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+    /// Adds a new transaction to the group of a leader that still waits for its own locks. The
+    /// clients of one group return together, and the first of them would otherwise run alone.
+    private mutating func joinGroupInProgress(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let candidates = run.followers
-        run.followers = []
-        var (time, replySize) = (leader.meter.time, leader.reply.footprint)
-        var valueBytes = leader.valueBytes
-        var memory = leader.meter.bytes
-        defer { run.hold(run.bytesKept + memory, &context) }
-        for (index, follower) in candidates.enumerated() {
-            guard time < Self.maxGroupTime, valueBytes < Self.maxGroupBytes,
-                replySize < context.limits.maxUnencodedReplyBytes
-            else { return }
-            // The follower's client may have disconnected.
-            guard var next = transactions[follower.id] else { continue }
-            next.versions = run.versions
-            var values = [Key: StoredValue?](minimumCapacity: next.keys.count)
-            for key in next.keys { values[key] = changes[key] ?? run.values[key] }
-            let execution = execute(follower.id, next, on: values, &context, &replica)
-            guard execution.isFinal else { return excludeFromGroups(candidates[index...]) }
-            // A key stays in `changes` even if its value is restored, so that WATCH notices.
-            changes.merge(execution.changes) { $1 }
-            run.followers.append(TransactionFollower(id: follower.id, reply: execution.reply))
-            memory += execution.meter.bytes
-            run.bytesRead += execution.chunkBytes
-            valueBytes += execution.valueBytes
-            time += execution.meter.time
-            replySize += execution.reply.footprint
+        guard let (leaderID, previous) = transactionQueue.blockers(of: id),
+            let run = transactions[id], run.mayJoinGroup,
+            transactions[leaderID]?.accepts(followerOf: previous) == true,
+            let leader = transactions[leaderID]?.members[0]
+        else { return }
+        let keys = transactions[leaderID]?.group.add(run.members[...], after: leader) {
+            replica.expectedLength(of: $0, context)
         }
+        guard let keys, !keys.isEmpty else { return }
+        read(more: keys.sorted(), for: leaderID, &context, &replica)
     }
 
-    /// Ends a group that has written nothing. Its transactions then run one at a time.
+    /// Takes a transaction out of the group that it follows. Returns false if that is too late.
+    private mutating func leaveGroup(_ id: UInt64) -> Bool {
+        guard let leader = transactions.first(where: { $0 != id && $1.group.contains(id) })?.key
+        else { return true }
+        guard transactions[leader]?.mayRunAgain == true else { return false }
+        transactions[leader]?.group.remove(id)
+        transactions[leader]?.provisional = nil
+        return true
+    }
+
+    /// Ends a group that has written nothing. Its transactions then run one at a time, so that
+    /// their keys are locked in vain at most once.
     private mutating func dissolveGroup(ledBy id: UInt64) {
-        guard let followers = transactions[id]?.followers, !followers.isEmpty else { return }
-        transactions[id]?.followers = []
-        transactions[id]?.runsAlone = true
-        excludeFromGroups(followers[...])
+        guard let group = transactions[id]?.group, !group.isEmpty else { return }
+        transactions[id]?.group = TransactionGroup()
+        transactions[id]?.provisional = nil
+        for member in [id] + group.ids { transactions[member]?.runsAlone = true }
     }
 
-    /// Makes transactions run alone, so that their keys are locked in vain at most once.
-    private mutating func excludeFromGroups(_ followers: ArraySlice<TransactionFollower>) {
-        for follower in followers { transactions[follower.id]?.runsAlone = true }
-    }
-
-    /// Removes the followers of a group that has committed, or may have, and replies to them.
+    /// Replies to a transaction that has ended and to its followers, which are removed.
     ///
     /// - Parameter response: The leader's response. A failure applies to the followers too.
-    /// - Returns: The transactions that waited only for the followers.
-    private mutating func finishFollowers(
-        _ followers: [TransactionFollower], _ response: Response, _ context: inout NodeContext
+    /// - Returns: The IDs of all of them, in order.
+    private mutating func reply(
+        _ response: Response, to leader: RunningTransaction,
+        followedBy followers: ArraySlice<TransactionGroup.Member>, _ context: inout NodeContext
     ) -> [UInt64] {
-        for follower in followers {
-            guard let run = transactions.removeValue(forKey: follower.id) else { continue }
-            context.budget.release(run.holder)
-            context.metrics.atomicCommands += 1
-            context.metrics.transactionsGrouped += 1
-            if case .failure = response {
-                context.reply(response, to: run.request)
-            } else {
-                context.reply(.atomic(follower.reply, .zero), to: run.request)
+        let owners = [leader.members[0].id] + followers.map(\.id)
+        context.metrics.atomicCommands += UInt64(owners.count)
+        context.metrics.transactionsGrouped += UInt64(followers.count)
+        var (ids, start): ([UInt64], Int) = ([], 0)
+        while start < owners.count {
+            let id = owners[start]
+            let end = owners[start...].firstIndex { $0 != id } ?? owners.count
+            defer { start = end }
+            guard let run = start == 0 ? leader : transactions.removeValue(forKey: id) else {
+                continue
             }
+            ids.append(id)
+            context.budget.release(run.holder)
+            guard case .atomic = response else {
+                context.reply(response, to: run.request)
+                continue
+            }
+            let reply = run.reply(from: leader.replies[start..<end], of: leader)
+            context.reply(.atomic(reply, .zero), to: run.request)
         }
-        // In reverse order, no follower becomes ready before it is removed.
-        return followers.reversed().flatMap { transactionQueue.remove($0.id) }
+        return ids
     }
 }
 
@@ -1167,75 +1186,36 @@ extension RunningTransaction {
     /// Whether the transaction may lead or follow others. Repeated conflicts can be due to a key of
     /// another member.
     fileprivate var mayJoinGroup: Bool {
-        !runsAlone && !isLong && !isProbing && conflicts < 2 && transaction.watched.isEmpty
-            && transaction.blockTimeout == nil && transaction.tracking == .none
+        !runsAlone && !isLong && conflicts < 2 && transaction.watched.isEmpty
+            && transaction.listings.isEmpty && transaction.tracking == .none
+            && !(transaction.blockTimeout != nil && transaction.onlyReads)
     }
-}
 
-/// Blocking commands such as BLPOP, which are transactions that run again until they find data.
-extension TransactionCoordinator {
-    /// Pauses a blocking command that found no data. It polls again within 100 ms, or earlier if
-    /// one of its keys is written.
-    mutating func block(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) {
-        guard let run = transactions[id], context.now.instant < run.deadline else {
-            return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
+    /// Whether a transaction that is directly behind these may still join this one's group.
+    fileprivate func accepts(followerOf previous: [UInt64]) -> Bool {
+        stage == .reading && outstanding > 0 && unread.isEmpty && failure == nil && mayJoinGroup
+            && keys.contains { versions[$0] == nil }
+            && previous.allSatisfy { $0 == members[0].id || group.contains($0) }
+    }
+
+    fileprivate var waitsForZone: Bool {
+        transaction.waitsForZone || group.followers.contains(where: \.transaction.waitsForZone)
+    }
+
+    /// Combines the replies of the members that have run in the group of `leader`.
+    fileprivate func reply(from replies: ArraySlice<CommandReply>, of leader: RunningTransaction)
+        -> CommandReply
+    {
+        guard transaction.pipeline.isEmpty else { return .array(Array(replies)) }
+        let reply = replies[replies.startIndex]
+        guard transaction.blockTimeout != nil, reply == .null else { return reply }
+        var result = EmptyResult(command: transaction.onlyReads ? leader.rewrittenCommand : nil)
+        for key in transaction.awaitedKeys {
+            let exists = (leader.values[key] ?? nil) != nil
+            // Applying the encoding of WATCH again restores the version of a tombstone.
+            let version = leader.versions[key]?.watched(hasValue: exists) ?? .zero
+            result.keys.append((key, version, exists))
         }
-        if let moved = Self.redirectionAfterLeaving(for: run.keys, context, replica) {
-            return finishTransaction(id, .atomic(.error(moved), .zero), &context, &replica)
-        }
-        transactions[id]?.isProbing = true
-        transactions[id]?.conflicts = 0
-        transactions[id]?.discoveryTime = .zero
-        context.budget.release(run.holder)
-        run.hold(0, &context)
-        transactionQueue.remove(id)
-        let remaining =
-            run.deadline == .distantFuture ? .seconds(1) : run.deadline - context.now.instant
-        pause(
-            id, for: min(remaining, .milliseconds(min(100, 10 + Int64(run.attempts)))), &context,
-            &replica)
-        guard run.blockedKeys.isEmpty else { return }
-        let blockedKeys = Set(
-            run.keys.map { key in
-                key.bytes.withUnsafeBytes {
-                    replica.store.hash(of: $0, partition: Partition(of: key))
-                }
-            })
-        transactions[id]?.blockedKeys = blockedKeys
-        replica.blockedKeys.formUnion(blockedKeys)
-    }
-
-    /// The MOVED error that sends a blocked Redis Cluster client to its keys' master before this
-    /// node shuts down. Nil while the node is a member, which can wait for any key.
-    private static func redirectionAfterLeaving(
-        for keys: [Key], _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
-    ) -> String? {
-        guard context.configuration.respMode == .cluster,
-            context.topology?.position(of: context.id) == nil, let key = keys.first
-        else { return nil }
-        return context.redirection(for: Slot(of: key), replica)
-    }
-
-    /// Wakes the client that has been blocked longest on a key that was just written. The client's
-    /// command runs after one round trip, by when the other replicas should have the write too.
-    package mutating func wakeBlockedClient(at key: KeyHash, _ context: inout NodeContext) {
-        let first = transactions.filter { $1.pauseState == .paused && $1.blockedKeys.contains(key) }
-            .keys.min()
-        guard let first else { return }
-        transactions[first]?.pauseState = .woken
-        context.schedule(.transactionRetry(first), after: context.nearestRoundTrip)
-    }
-
-    package mutating func unblock(
-        _ session: UInt64, withError: Bool, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
-    ) -> Bool {
-        let blocked = transactions.first { $1.request.session == session && $1.isBlocked }
-        guard let id = blocked?.key else { return false }
-        let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
-        finishTransaction(id, .atomic(withError ? .error(text) : .null, .zero), &context, &replica)
-        return true
+        return result.reply
     }
 }

@@ -15,23 +15,24 @@ package struct TransactionTask: Sendable {
     private let (maxGrowth, maxReads, maxInputCount, allowance): (Int, Int, Int, Int)
     /// The most bytes that the run may take from the local replica before it counts as long.
     private let maxLocalBytes: Int
-    private let maxKeys: Int
+    private let (maxKeys, maxReplyBytes): (Int, Int)
+    /// The microseconds of the time at which each follower runs.
+    private var followerTimes: [Int64] = []
 
     /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
-    init(
-        _ id: UInt64, _ run: RunningTransaction, on values: [Key: StoredValue?], isBrief: Bool,
-        _ context: inout NodeContext
-    ) {
-        (self.id, self.run, self.values) = (id, run, values)
+    init(_ id: UInt64, _ run: RunningTransaction, isBrief: Bool, _ context: inout NodeContext) {
+        (self.id, self.run, values) = (id, run, run.completeValues)
         (maxGrowth, maxReads) = (run.maxGrowth(context), context.limits.maxTransactionReads)
         (maxInputCount, allowance) = (context.limits.clientMemory / 128, run.allowance(&context))
         time = isBrief ? context.briefRunTime : run.timeLimit(context)
         maxLocalBytes = isBrief ? RunningTransaction.maxBriefBytes : .max
         maxKeys = context.limits.maxTransactionKeys
+        maxReplyBytes = context.limits.maxUnencodedReplyBytes
         commandContext = context.commandContext()
         commandContext.microseconds = context.nextMicroseconds()
         commandContext.maxLoadSize = maxReads
         engine = context.configuration.scriptEngine
+        for _ in run.group.followers.indices { followerTimes.append(context.nextMicroseconds()) }
     }
 
     /// Performs a long run, and also derives its records.
@@ -58,6 +59,24 @@ package struct TransactionTask: Sendable {
         if let earlier = run.provisional, earlier.holds(for: values) {
             return TransactionExecution(earlier, assumedKeys: [], values, of: run)
         }
+        var followers = run.group.followers[...]
+        while true {
+            let result = perform(with: followers, engine, clock: clock, localValue: localValue)
+            let (working, count) = (result.context, result.replies.count)
+            guard count > 1, working.isIncomplete || working.meter.exceeded != nil else {
+                return TransactionExecution(
+                    result, assumedKeys: working.assumedKeys, values, of: run)
+            }
+            // The last follower needs more than a group gives it, and will lead the next one.
+            followers = followers.prefix(count - 2)
+        }
+    }
+
+    /// Runs the transaction, and then followers until one of them or the group reaches a limit.
+    private func perform(
+        with followers: ArraySlice<TransactionGroup.Member>, _ engine: (any ScriptEngine)?,
+        clock: (@Sendable () -> Int64)?, localValue: (Key) -> StoredValue?
+    ) -> TransactionRunResult {
         let transaction = run.transaction
         var working = TransactionContext(
             values, listings: transaction.listings, database: transaction.database,
@@ -69,7 +88,8 @@ package struct TransactionTask: Sendable {
             time: time, clock: clock, maxGrowth: maxGrowth, allowance: allowance)
         working.maxInputCount = maxInputCount
         var (localBytes, chunkBytes, keyCount) = (0, 0, values.count)
-        let reply = working.reading { key in
+        var replies: [CommandReply] = []
+        _ = working.reading { key in
             if !InternalKey.contains(key.bytes) { keyCount += 1 }
             guard localBytes <= min(maxLocalBytes, min(maxReads, allowance) - run.bytesKept),
                 keyCount <= maxKeys
@@ -78,25 +98,34 @@ package struct TransactionTask: Sendable {
             localBytes += key.bytes.count + (value?.sizeBound ?? 0)
             if InternalKey.contains(key.bytes) { chunkBytes += value?.sizeBound ?? 0 }
             return value
-        } during: {
-            transaction.run(in: &$0, engine: engine)
+        } during: { working in
+            replies.append(transaction.run(in: &working, engine: engine))
+            for (follower, microseconds) in zip(followers, followerTimes) {
+                guard !working.isIncomplete, working.meter.exceeded == nil,
+                    working.meter.time < TransactionGroup.maxTime,
+                    working.meter.growth < TransactionGroup.maxBytes,
+                    working.meter.replyBytes < maxReplyBytes
+                else { break }
+                working.begin(follower.transaction, microseconds: microseconds, time: time)
+                replies.append(follower.transaction.run(in: &working, engine: engine))
+            }
+            return .null
         }
         if run.bytesKept + localBytes > maxReads { working.meter.exceed(.reads) }
         if run.bytesKept + localBytes > allowance { working.meter.exceed(.allowance) }
         if localBytes > maxLocalBytes, working.isIncomplete { working.meter.exceed(.time) }
-        let result = TransactionRunResult(reply, working, chunkBytes: chunkBytes)
-        return TransactionExecution(result, assumedKeys: working.assumedKeys, values, of: run)
+        return TransactionRunResult(replies, working, chunkBytes: chunkBytes)
     }
 }
 
 /// The state in which a run has ended. It is a class to keep `RunningTransaction` small.
 final class TransactionRunResult: Sendable {
-    let reply: CommandReply
+    let replies: [CommandReply]
     let context: TransactionContext
     let chunkBytes: Int
 
-    init(_ reply: CommandReply, _ context: TransactionContext, chunkBytes: Int) {
-        (self.reply, self.context, self.chunkBytes) = (reply, context, chunkBytes)
+    init(_ replies: [CommandReply], _ context: TransactionContext, chunkBytes: Int) {
+        (self.replies, self.context, self.chunkBytes) = (replies, context, chunkBytes)
     }
 
     /// Whether the run has seen these values, so that another one would only repeat it.
@@ -107,7 +136,8 @@ final class TransactionRunResult: Sendable {
 
 /// The result of one run of a transaction.
 package struct TransactionExecution: Sendable {
-    let reply: CommandReply
+    /// The replies of the transaction and of the followers that have run.
+    let replies: [CommandReply]
     let meter: RunMeter
     let messages: [(channel: [UInt8], payload: [UInt8])]
     let rewrittenCommand: [[UInt8]]?
@@ -122,8 +152,6 @@ package struct TransactionExecution: Sendable {
     private(set) var provisional: TransactionRunResult?
     /// The keys to write and their new values.
     fileprivate(set) var changes: [Key: StoredValue?] = [:]
-    /// The approximate size in bytes of the values that the run has accessed or produced.
-    private(set) var valueBytes: Int
     /// Whether the run has had all of its inputs, and has stayed within its limits.
     private(set) var isComplete = true
     /// The records that a long run has derived, in place of `changes`.
@@ -134,9 +162,8 @@ package struct TransactionExecution: Sendable {
         of run: RunningTransaction
     ) {
         let result = ended.context
-        (reply, meter, messages) = (ended.reply, result.meter, result.messages)
+        (replies, meter, messages) = (ended.replies, result.meter, result.messages)
         (rewrittenCommand, chunkBytes) = (result.rewrittenCommand, ended.chunkBytes)
-        valueBytes = chunkBytes + max(0, meter.growth)
         neededKeys = assumedKeys
         for key in assumedKeys { assumedPartitions.insert(Partition(of: key)) }
         switch result.missingInput {
@@ -154,7 +181,6 @@ package struct TransactionExecution: Sendable {
         // A collection of which a chunk was evicted is deleted.
         for key in run.chunks.evicted { changes[key] = .some(nil) }
         for entry in result.entries {
-            valueBytes += entry.original?.sizeBound ?? 0
             // The delete of a missing key replaces its fence (rule C7).
             let replacesFence =
                 entry.value == nil && entry.effects.contains(.deleted)
@@ -166,9 +192,6 @@ package struct TransactionExecution: Sendable {
             }
         }
     }
-
-    /// Whether the transaction needs neither more keys nor the subscriber counts of its messages.
-    var isFinal: Bool { isComplete && messages.isEmpty }
 }
 
 /// The records that a transaction writes, and what follows from them.
@@ -177,6 +200,10 @@ struct TransactionWrites: Sendable {
     /// The records of the keys themselves, in ascending order.
     private(set) var records: [Record] = []
     private(set) var keys: Set<Key> = []
+    /// The values of `records` that are much shorter as differences from the ones that were read.
+    private(set) var deltas: [Key: ValueDelta] = [:]
+    /// The key of the record from which each chunk was probably derived.
+    private(set) var chunkBases: [Key: Key] = [:]
     /// The names of the chunks that the records drop, by collection.
     private(set) var droppedChunks: [(key: Key, names: [[UInt8]])] = []
     /// The net growth of the data in each partition that is written, in bytes.
@@ -202,11 +229,18 @@ struct TransactionWrites: Sendable {
             records.append(record)
             keys.insert(key)
             recordBytes += Self.size(of: key, record.value.count)
+            // A base that expires by itself could be gone when the delta is needed.
+            if let base = run.bases[key], base.expiry == nil || base.expiry == record.expiry {
+                deltas[key] = ValueDelta(
+                    record.value.span.bytes, against: base.value.span.bytes, version: base.version,
+                    overhead: key.bytes.count)
+            }
+            let dropped = record.chunksDropped(from: old)
             for chunk in split?.chunks ?? [] {
                 chunks.append(Record(chunk, ballot))
                 chunkBytes += Self.size(of: chunk.key, chunk.text.count)
+                chunkBases[chunk.key] = chunk.base(in: key, dropping: dropped)
             }
-            let dropped = record.chunksDropped(from: old)
             if !dropped.isEmpty { droppedChunks.append((key, dropped)) }
             let size = value.map { Self.size(of: key, $0.dataSize) } ?? 0
             let oldSize = old.map { Self.size(of: key, run.skippedSizes[key] ?? $0.dataSize) } ?? 0

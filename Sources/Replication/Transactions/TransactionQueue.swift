@@ -61,17 +61,28 @@ package struct TransactionQueue {
         entries[id]?.keys.contains { byKey[$0]?.last != id } ?? false
     }
 
-    /// Returns the transactions that can run directly after a running one, in order. Each shares a
-    /// key with it, and waits only for it and for the earlier transactions of the result.
+    /// Whether a transaction with this key is queued or running.
+    func contains(_ key: Key) -> Bool { byKey[key] != nil }
+
+    /// For the newest transaction, returns a running one that it waits for, and those that are
+    /// directly before it on its keys.
+    func blockers(of id: UInt64) -> (running: UInt64, previous: [UInt64])? {
+        guard let entry = entries[id], entry.blockedKeys > 0 else { return nil }
+        let queues = entry.keys.compactMap { byKey[$0]?.dropLast() }
+        let running = queues.compactMap(\.first).first { entries[$0]?.isRunning == true }
+        return running.map { ($0, queues.compactMap(\.last)) }
+    }
+
+    /// Offers the transactions that can run directly after a running one, in order. Each shares a
+    /// key with it, and waits only for it and for those that were accepted before.
     ///
     /// - Parameters:
     ///   - limit: How far the queue of each key is examined.
     ///   - accepts: Whether to add a transaction that qualifies.
-    func followers(of id: UInt64, atMost limit: Int, accepts: (UInt64) -> Bool) -> [UInt64] {
-        guard let leader = entries[id], leader.isRunning else { return [] }
+    func forEachFollower(of id: UInt64, atMost limit: Int, accepts: (UInt64) -> Bool) {
+        guard let leader = entries[id], leader.isRunning else { return }
         // The number of chosen transactions at the front of each key's queue.
         var chosen = Dictionary(uniqueKeysWithValues: leader.keys.map { ($0, 1) })
-        var followers: [UInt64] = []
         for key in leader.keys {
             let queue = (byKey[key] ?? []).prefix(limit)
             for next in queue.dropFirst(chosen[key] ?? 1) {
@@ -79,10 +90,8 @@ package struct TransactionQueue {
                     keys.allSatisfy({ byKey[$0]?[chosen[$0] ?? 0] == next }), accepts(next)
                 else { break }
                 for key in keys { chosen[key, default: 0] += 1 }
-                followers.append(next)
             }
         }
-        return followers
     }
 
     /// Removes a queued or running transaction. Returns the transactions that waited only for it.

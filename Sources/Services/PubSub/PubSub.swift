@@ -28,6 +28,8 @@ package struct PubSub {
     package var subscriptions = Subscriptions()
     /// PUBLISH commands that are waiting for peers, by request ID.
     private var pendingPublishes: [UInt64: PendingPublish] = [:]
+    /// Until when each peer is taken to have no subscribers, after it has said so.
+    private var emptyUntil: [NodeID: Instant] = [:]
     private var pendingQueries: [UInt64: PendingSubscribersQuery] = [:]
     /// The changes that the next `publishKeyEvents` publishes, and the size of their keys.
     var keyEvents: [KeyChange] = []
@@ -97,13 +99,22 @@ package struct PubSub {
             if !context.isUnresponsive(peer) { awaited.insert(peer) }
         }
         guard let request else { return }
-        guard !awaited.isEmpty, pendingPublishes.count < context.limits.maxPendingOperations
+        let pending = PendingPublish(request: request, waiting: awaited, receivers: count)
+        guard !isCounted(pending, context),
+            pendingPublishes.count < context.limits.maxPendingOperations
         else {
             return context.reply(.atomic(.count(count), .zero), to: request)
         }
-        pendingPublishes[requestID] = PendingPublish(
-            request: request, waiting: awaited, receivers: count)
+        pendingPublishes[requestID] = pending
         context.timers.add(.pubSub(requestID), due: context.now.instant + context.timeouts.retry)
+    }
+
+    /// Whether PUBLISH can reply. It waits for a distant peer only to tell 0 receivers from some.
+    private func isCounted(_ publish: PendingPublish, _ context: borrowing NodeContext) -> Bool {
+        publish.waiting.allSatisfy { peer in
+            context.peers.position(of: peer).map { context.peers.all[$0].isDistant } == true
+                && (publish.receivers > 0 || context.now.instant < emptyUntil[peer] ?? .start)
+        }
     }
 
     /// The nodes that may have subscribers. They include nodes outside the topology, because a
@@ -129,16 +140,21 @@ package struct PubSub {
     ) {
         guard !handleInterest(message, &context, &replica) else { return }
         let count = deliverLocally(message.payload, on: message.channel, &context)
-        _ = context.send(PublishReplyMessage(count), requestID, to: peer)
+        var reply = PublishReplyMessage(count)
+        reply.hasSubscribers = !subscriptions.isEmpty
+        _ = context.send(reply, requestID, to: peer)
     }
 
     package mutating func onPublishReply(
         _ message: PublishReplyMessage, _ requestID: UInt64, from peer: NodeID,
         _ context: inout NodeContext
     ) {
+        emptyUntil[peer] = message.hasSubscribers ? nil : context.now.instant + .seconds(1)
         guard pendingPublishes[requestID]?.waiting.remove(peer) != nil else { return }
         pendingPublishes[requestID]?.receivers += message.count
-        if pendingPublishes[requestID]?.waiting.isEmpty == true { finish(requestID, &context) }
+        guard let pending = pendingPublishes[requestID], isCounted(pending, context) else { return }
+        pendingPublishes[requestID]?.waiting = []
+        finish(requestID, &context)
     }
 
     /// Replies to a pending PUBLISH or PUBSUB command, once all peers have replied or the timer has
@@ -157,6 +173,7 @@ package struct PubSub {
 
     /// Stops waiting for a disconnected peer, whose subscribers are then not counted.
     package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+        emptyUntil[peer] = nil
         for id in pendingPublishes.keys.sorted() {
             onPublishReply(PublishReplyMessage(0), id, from: peer, &context)
         }

@@ -36,17 +36,20 @@ package struct PublishReplyMessage: DecodablePeerMessage, Equatable {
     package static let kind = PeerMessageKind.publishReply
 
     var count: Int
+    /// Whether the sender has any subscriber at all.
+    var hasSubscribers = true
 
     package func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 8)
         body.write(UInt64(count))
+        body.write(UInt8(hasSubscribers ? 1 : 0))
         return body.bytes
     }
 
     init(_ count: Int) { self.count = count }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count >= 8, body.word(at: 0) <= ByteReader.maxCount else { return nil }
-        count = Int(body.word(at: 0))
+        guard body.count >= 9, body.word(at: 0) <= ByteReader.maxCount else { return nil }
+        (count, hasSubscribers) = (Int(body.word(at: 0)), body[8] != 0)
     }
 }

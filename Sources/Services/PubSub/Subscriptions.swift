@@ -68,6 +68,7 @@ package struct Subscriptions {
         nameBytes[client, default: 0] + 192 * count(of: client)
     }
 
+    var isEmpty: Bool { channels.isEmpty && patterns.isEmpty }
     package var channelCount: Int { channels.count }
     package var patternCount: Int { patterns.count }
 

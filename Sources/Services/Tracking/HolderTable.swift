@@ -13,6 +13,7 @@ package struct HolderTable {
         /// The stream that made the registration. Those of replaced streams have no effect.
         let stream: UInt64
         let state: KeyState
+        let waitingSince: WallTime?
     }
 
     /// The state of the messages from and to one tracker.
@@ -69,7 +70,9 @@ package struct HolderTable {
             updateBroadcast(&replica)
         }
         for item in message.keys {
-            let holder = Holder(node: node, stream: message.stream, state: item.state)
+            let holder = Holder(
+                node: node, stream: message.stream, state: item.state,
+                waitingSince: item.waitingSince)
             register(item.key, holder, &context, &replica)
         }
         guard message.heartbeat != 0 else { return }
@@ -196,7 +199,15 @@ package struct HolderTable {
         where isOutdated(holder.state) && streams[holder.node]?.next.stream == holder.stream {
             let held = VersionedKey(key: key, state: holder.state)
             let newer = cause > holder.state.version ? cause : .zero
-            add(.invalidated(held, cause: newer), size: held.size, for: holder.node, &context)
+            let rank = holders.count { other in
+                guard let since = holder.waitingSince, let earlier = other.waitingSince else {
+                    return false
+                }
+                return (earlier, other.node) < (since, holder.node)
+            }
+            add(
+                .invalidated(held, cause: newer, rank: UInt8(clamping: rank)), size: held.size,
+                for: holder.node, &context)
         }
         let remaining = holders.filter { !isOutdated($0.state) }
         holderCount -= holders.count - remaining.count

@@ -8,9 +8,27 @@ import GrepvineTransport
 package struct TrackedEntry {
     let state: KeyState
     /// When the value, or a field of it, expires.
-    let expiry: WallTime?
+    var expiry: WallTime?
+    /// When the first of the clients that are blocked on the key began to wait. If set, `expiry`
+    /// may be unknown.
+    var waitingSince: WallTime?
     /// The clients that hold the key. Until the next sweep, some of them may have released it.
     var clients: Set<UInt64> = []
+
+    func registration(of key: Key) -> VersionedKey {
+        var registration = VersionedKey(key: key, state: state)
+        registration.waitingSince = waitingSince
+        return registration
+    }
+}
+
+/// The notice that a key on which clients are blocked may have changed.
+package struct WakeUp {
+    let key: Key
+    /// The key's new version; `.zero` if the registration has ended for another reason.
+    let cause: Version
+    /// The number of other nodes on which a client has been blocked for longer.
+    let rank: Int
 }
 
 /// The component that knows which keys this node's clients cache (docs/design/client.md). It
@@ -52,6 +70,10 @@ package struct KeyTracker {
     /// The clients that may have something to receive.
     private var ready: Set<UInt64> = []
     private var brokenStreams: UInt64 = 0
+    /// The notices that `BlockedClients` has yet to take.
+    package private(set) var wakeUps: [WakeUp] = []
+    /// When the next heartbeat is due while only blocked clients need them.
+    private var nextSlowHeartbeat = Instant.start
     /// Whether `send` has work to do.
     package private(set) var hasOutput = false
 
@@ -107,7 +129,9 @@ extension KeyTracker {
 
     /// Invalidates all keys of all clients, for FLUSHALL.
     package mutating func invalidateAll() {
-        for session in clients.keys.sorted() { dropAll(of: session) }
+        for session in clients.keys.sorted() where session != Self.blockedClients {
+            dropAll(of: session)
+        }
     }
 
     package mutating func poll(
@@ -189,7 +213,7 @@ extension KeyTracker {
     ///
     /// - Parameters:
     ///   - start: When the read began.
-    ///   - expiry: When the value, or a field of it, expires. Ignored if the state is known.
+    ///   - expiry: When the value, or a field of it, expires. Nil keeps what is known.
     mutating func hold(
         _ read: VersionedKey, for session: UInt64, readAt start: Instant,
         expiry: WallTime?, _ context: inout NodeContext
@@ -203,15 +227,19 @@ extension KeyTracker {
         }
         let index = Int(partition.number)
         if table[key] == nil {
-            let entry = TrackedEntry(state: read.state, expiry: expiry)
             // The owners report all other changes to a client in broadcasting mode.
-            if entry.expiry == nil, clients[session]?.options?.isBroadcast == true { return true }
-            table.insert(entry, for: key)
-            if let time = entry.expiry {
-                earliestExpiry[index] = min(earliestExpiry[index] ?? time, time)
-            }
+            if expiry == nil, clients[session]?.options?.isBroadcast == true { return true }
+            table.insert(TrackedEntry(state: read.state, waitingSince: read.waitingSince), for: key)
             owners.register(read, &context)
             hasOutput = true
+        } else if let since = read.waitingSince, since != table[key]?.waitingSince {
+            table.update(key) { $0.waitingSince = since }
+            owners.register(table[key]?.registration(of: key) ?? read, &context)
+            hasOutput = true
+        }
+        if let expiry {
+            table.update(key) { $0.expiry = expiry }
+            earliestExpiry[index] = min(earliestExpiry[index] ?? expiry, expiry)
         }
         if table.update(key, { $0.clients.insert(session).inserted }) == true { holdCount += 1 }
         if let shared = table.stored(key) { clients[session]?.keys.insert(shared) }
@@ -250,6 +278,38 @@ extension KeyTracker {
     }
 }
 
+// Blocked clients, which together count as one client that holds the keys that they wait for.
+extension KeyTracker {
+    /// A session number that no connection has.
+    private static let blockedClients = UInt64.max
+    /// Heartbeats only repair lost registrations for them, so they need fewer than a cache.
+    private static let slowHeartbeatInterval = Duration.milliseconds(400)
+
+    /// The number of connections that track keys.
+    package var clientCount: Int { clients.count - (clients[Self.blockedClients] == nil ? 0 : 1) }
+
+    /// Asks the owners for a `WakeUp` when a key is no longer in the state that was read. Returns
+    /// false if too few of them are connected.
+    mutating func awaitChange(of read: VersionedKey, _ context: inout NodeContext) -> Bool {
+        if clients[Self.blockedClients] == nil {
+            open(Self.blockedClients, nil, &context)
+            nextSlowHeartbeat = context.now.instant + Self.slowHeartbeatInterval
+        }
+        return hold(
+            read, for: Self.blockedClients, readAt: context.now.instant, expiry: nil, &context)
+    }
+
+    mutating func stopAwaiting(_ key: Key) {
+        guard clients[Self.blockedClients]?.keys.remove(key) != nil else { return }
+        release(key, of: Self.blockedClients)
+    }
+
+    mutating func takeWakeUps() -> [WakeUp] {
+        defer { wakeUps = [] }
+        return wakeUps
+    }
+}
+
 // Messages from owners.
 extension KeyTracker {
     package mutating func handle(
@@ -265,8 +325,9 @@ extension KeyTracker {
         for item in message.items {
             switch item {
             // If the key is held in another state by now, that has a registration of its own.
-            case .invalidated(let held, let cause):
-                if table[held.key]?.state == held.state { invalidate(held.key, cause: cause) }
+            case .invalidated(let held, let cause, let rank):
+                guard table[held.key]?.state == held.state else { continue }
+                invalidate(held.key, cause: cause, rank: Int(rank))
             case .written(let key, let version):
                 // Reports from different topologies may not add up to a quorum in any of them, so
                 // each one that cannot be counted is announced.
@@ -298,10 +359,14 @@ extension KeyTracker {
     /// Removes a key from the table and notifies its clients.
     ///
     /// - Parameter cause: The key's new version; `.zero` if there is none.
-    private mutating func invalidate(_ key: Key, cause: Version) {
+    private mutating func invalidate(_ key: Key, cause: Version, rank: Int = 0) {
         guard let entry = table.remove(key) else { return }
         holdCount -= entry.clients.count
         for session in entry.clients where clients[session]?.keys.remove(key) != nil {
+            guard session != Self.blockedClients else {
+                wakeUps.append(WakeUp(key: key, cause: cause, rank: rank))
+                continue
+            }
             guard cause == .zero || clients[session]?.options?.isBroadcast != true else { continue }
             clients[session]?.invalidate(key, cause: cause)
             markReady(session)
@@ -323,6 +388,14 @@ extension KeyTracker {
     package mutating func tick(_ context: inout NodeContext) {
         guard !clients.isEmpty else { return }
         let now = context.now.instant
+        if clients[Self.blockedClients] != nil, nextSlowHeartbeat <= now {
+            nextSlowHeartbeat = now + Self.slowHeartbeatInterval
+            if clients[Self.blockedClients]?.keys.isEmpty == true, wakeUps.isEmpty {
+                return close(Self.blockedClients, &context)
+            }
+        } else if clientCount == 0 {
+            return
+        }
         expireKeys(at: context.now.wall)
         sweep()
         applyConfirmations(&context)
@@ -512,7 +585,7 @@ extension KeyTracker {
         let options = clients[session]?.options
         if let options, options.isBroadcast, !options.broadcasts(read.key) { return true }
         // The expiry is computed only for a state that is not in the table yet.
-        let isKnown = table[read.key]?.state == read.state
+        let isKnown = table[read.key]?.state == read.state && table[read.key]?.waitingSince == nil
         let expiry =
             isKnown ? nil : value().flatMap { nextExpiry(of: $0, at: read.key, &context, &replica) }
         if let start, hold(read, for: session, readAt: start, expiry: expiry, &context) {

@@ -182,8 +182,8 @@ struct OwnerStreams {
             if !table.isEmpty(partition), topology.isOwner(node, of: partition) {
                 guard budget > 0, context.hasCapacity(toSendTo: node) else { continue }
                 for key in table.keys(in: partition) {
-                    guard let state = table[key]?.state else { continue }
-                    add(VersionedKey(key: key, state: state), for: node, &context)
+                    guard let registration = table[key]?.registration(of: key) else { continue }
+                    add(registration, for: node, &context)
                     budget -= 1
                 }
             }

@@ -55,7 +55,8 @@ package struct InvalidateMessage: DecodablePeerMessage, Equatable {
 
     enum Item: Equatable {
         /// The end of a registration. `cause` is the newer version, or `.zero` if there is none.
-        case invalidated(VersionedKey, cause: Version)
+        /// `rank` is the number of other nodes on which a client has been blocked for longer.
+        case invalidated(VersionedKey, cause: Version, rank: UInt8 = 0)
         /// A new version of a key with one of the tracker's prefixes.
         case written(Key, Version)
         /// The expiry or eviction of a value with one of the tracker's prefixes.
@@ -85,10 +86,11 @@ package struct InvalidateMessage: DecodablePeerMessage, Equatable {
         body.write(UInt8(isIncomplete ? 1 : 0))
         for item in items {
             switch item {
-            case .invalidated(let held, let cause):
+            case .invalidated(let held, let cause, let rank):
                 body.write(UInt8(0))
                 held.write(to: &body)
                 body.write(cause)
+                body.write(rank)
             case .written(let key, let version), .removed(let key, let version):
                 body.write(UInt8(1))
                 let state = KeyState(version: version, exists: item == .written(key, version))
@@ -115,8 +117,10 @@ package struct InvalidateMessage: DecodablePeerMessage, Equatable {
                 let (key, version) = (item.key, item.state.version)
                 items.append(item.state.exists ? .written(key, version) : .removed(key, version))
             } else {
-                guard let cause = reader.readVersion() else { return nil }
-                items.append(.invalidated(item, cause: cause))
+                guard let cause = reader.readVersion(), let rank = reader.readUInt8() else {
+                    return nil
+                }
+                items.append(.invalidated(item, cause: cause, rank: rank))
             }
         }
     }
@@ -126,13 +130,17 @@ extension VersionedKey {
     fileprivate func write(to body: inout ByteWriter) {
         body.write(uint16Prefixed: key.bytes)
         body.write(state.version)
-        body.write(UInt8(state.exists ? 1 : 0))
+        body.write(UInt8(state.exists ? 1 : 0) | (waitingSince == nil ? 0 : 2))
+        if let waitingSince { body.write(UInt64(bitPattern: waitingSince.milliseconds)) }
     }
 
     fileprivate init?(reading reader: inout ByteReader) {
         guard let key = reader.readUInt16Prefixed().map(Array.init), Key.isValid(key),
-            let version = reader.readVersion(), let flag = reader.readUInt8(), flag <= 1
+            let version = reader.readVersion(), let flags = reader.readUInt8(), flags <= 3
         else { return nil }
-        self.init(key: Key(key), state: KeyState(version: version, exists: flag == 1))
+        self.init(key: Key(key), state: KeyState(version: version, exists: flags & 1 == 1))
+        guard flags & 2 != 0 else { return }
+        guard let time = reader.readUInt64() else { return nil }
+        waitingSince = WallTime(milliseconds: Int64(bitPattern: time))
     }
 }

@@ -5,6 +5,8 @@ struct KeyHistory {
     struct Call {
         let operation: KeyOperation
         let number: Int
+        /// The calls of a connection take effect in the order of their numbers.
+        var session: Int?
         var watched: ModelValue?
         /// Positions in the order of the run's events. A call whose outcome is unknown has no end.
         let start: Int
@@ -33,15 +35,28 @@ struct KeyHistory {
         else { return true }
         guard visited.insert(state).inserted else { return false }
         for index in remaining where calls[index].start <= firstEnd {
-            var next = state
             let call = calls[index]
-            let reply = call.operation.apply(call.number, watched: call.watched, to: &next.values)
-            guard reply != nil, call.reply == nil || call.reply == reply else { continue }
-            next.isApplied[index] = true
-            if search(from: next, &visited) { return true }
-            // A read that fits now gains nothing from coming later.
-            if call.operation.kind == .get { return false }
+            guard isNext(call, in: state) else { continue }
+            for endsEarly in call.operation.kind == .pipeline ? [false, true] : [false] {
+                var next = state
+                let reply = call.operation.apply(
+                    call.number, watched: call.watched, endsEarly: endsEarly, to: &next.values)
+                guard reply != nil, call.reply == nil || call.reply == reply else { continue }
+                next.isApplied[index] = true
+                if search(from: next, &visited) { return true }
+                // A read that fits now gains nothing from coming later.
+                if call.operation.kind == .get { return false }
+            }
         }
         return false
+    }
+
+    /// Whether the earlier calls of the connection that have succeeded are all applied.
+    private func isNext(_ call: Call, in state: State) -> Bool {
+        call.session == nil
+            || !zip(calls, state.isApplied).contains { other, isApplied in
+                other.session == call.session && other.number < call.number && other.reply != nil
+                    && !isApplied
+            }
     }
 }

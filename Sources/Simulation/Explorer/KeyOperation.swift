@@ -17,6 +17,14 @@ struct KeyOperation: Hashable, CustomStringConvertible {
         case mget, mset, multi
         /// WATCH and GET of the key, then a MULTI block that sets the other one.
         case watch
+        /// BLPOP without a timeout: of the key, or of the key and then the other one.
+        case wait, waitAny
+        /// A pipeline of two transactions: APPEND, and a block as in `multi`.
+        case pipeline
+        /// A pipeline of plain writes and atomic commands on the key, each of which is a call.
+        case burst
+
+        var isWait: Bool { self == .wait || self == .waitAny }
 
         var hasLevel: Bool { [.get, .set, .delete, .expire, .persist, .keep].contains(self) }
     }
@@ -28,6 +36,14 @@ struct KeyOperation: Hashable, CustomStringConvertible {
     var key: Int
     var node: Int
     var level = Consistency.quorum
+
+    /// The calls that the client sends on one connection without waiting for a reply.
+    var calls: [KeyOperation] {
+        guard kind == .burst else { return [self] }
+        return [Kind.append, .set, .append, .delete, .append].map {
+            KeyOperation(kind: $0, key: key, node: node)
+        }
+    }
 
     var description: String { "n\(node) \(kind) \(Self.keys[key])\(level == .all ? " all" : "")" }
 }
@@ -66,7 +82,8 @@ enum ModelReply: Hashable {
 extension KeyOperation {
     /// A request in the form in which a front end passes it to the node.
     enum Input {
-        case request(Request)
+        /// A request, and its form as an atomic command if the node may run that instead.
+        case request(Request, AtomicCommand? = nil)
         case transaction(Transaction)
     }
 
@@ -96,9 +113,12 @@ extension KeyOperation {
         var block: Transaction
         switch kind {
         case .get: return .request(.get(name, level))
-        case .set: return .request(.set(name, value: letter, .bytes, .never, level))
+        case .set:
+            return .request(
+                .set(name, value: letter, .bytes, .never, level),
+                AtomicCommand(command("set", letter)))
         case .keep: return .request(.set(name, value: letter, .bytes, .keep, level))
-        case .delete: return .request(.delete(name, level))
+        case .delete: return .request(.delete(name, level), AtomicCommand("del"))
         case .expire: return .request(.expire(name, .at(Self.expiry(number)), level))
         case .persist: return .request(.expire(name, .never, level))
         case .append: return .request(.atomic(name, AtomicCommand(command("append", letter))))
@@ -106,6 +126,15 @@ extension KeyOperation {
         case .pop:
             block = Transaction(.command(command("blpop", name.bytes, Array("0.03".utf8))))
             block.blockTimeout = .milliseconds(30)
+        case .wait, .waitAny:
+            let names = kind == .wait ? [name.bytes] : [name.bytes, other.bytes]
+            block = Transaction(.command(command("blpop") + names + [Array("0".utf8)]))
+            block.blockTimeout = .seconds(Int64.max)
+        case .pipeline:
+            block = Transaction(.command(command("append", name.bytes, letter)))
+            let next = [command("get", name.bytes), command("append", other.bytes, letter)]
+            block.pipeline = [Transaction(.commands(next))]
+        case .burst: preconditionFailure("a burst is sent as its calls")
         case .mget:
             block = Transaction(.commands(Self.keys.map { command("get", $0.bytes) }))
         case .mset:
@@ -120,7 +149,7 @@ extension KeyOperation {
         return .transaction(block)
     }
 
-    /// Returns what a response says; nil for a failure, an aborted EXEC or a BLPOP that timed out.
+    /// Returns what a response says; nil for a failure, an aborted EXEC or a wait that was ended.
     func reply(from response: Response) -> ModelReply? {
         func shortened(_ reply: CommandReply) -> CommandReply {
             switch reply {
@@ -135,15 +164,22 @@ extension KeyOperation {
             return .value(value ?? ModelValue())
         case .written(let receipt):
             return kind == .set || kind == .keep ? .done : .existed(receipt.existed)
-        case .atomic(let reply, _): return reply == .null ? nil : .redis(shortened(reply))
+        case .atomic(.ok, _) where kind == .set: return .done
+        case .atomic(.integer(let count), _) where kind == .delete: return .existed(count == 1)
+        case .atomic(let reply, _):
+            return reply == .null && kind != .pop ? nil : .redis(shortened(reply))
         default: return nil
         }
     }
 
     /// Applies a call to the model. Returns nil if it cannot take effect in this state.
     ///
-    /// - Parameter watched: The value that `watch` has read.
-    func apply(_ number: Int, watched: ModelValue?, to values: inout [ModelValue]) -> ModelReply? {
+    /// - Parameters:
+    ///   - watched: The value that `watch` has read.
+    ///   - endsEarly: Whether only the first transaction of a `pipeline` runs.
+    func apply(_ number: Int, watched: ModelValue?, endsEarly: Bool, to values: inout [ModelValue])
+        -> ModelReply?
+    {
         let (old, new) = (values[key], ModelValue(letters: Self.letter(number)))
         func get(_ value: ModelValue) -> CommandReply {
             !value.exists ? .null : value.isList ? Self.wrongType : .bytes(value.letters)
@@ -165,11 +201,19 @@ extension KeyOperation {
             if old.exists { values[key].expiry = kind == .expire ? Self.expiry(number) : nil }
             return .existed(old.exists)
         case .append, .push: return .redis(add(to: &values[key], isList: kind == .push))
-        case .pop:
-            guard old.isList else { return old.exists ? .redis(Self.wrongType) : nil }
+        case .pop, .wait, .waitAny:
+            let key = kind == .waitAny && !old.exists ? 1 - key : key
+            guard values[key].exists else { return kind == .pop ? .redis(.null) : nil }
+            guard values[key].isList else { return .redis(Self.wrongType) }
             let first = values[key].letters.removeFirst()
             if !values[key].exists { values[key] = ModelValue() }
             return .redis(.array([.bytes(Self.keys[key].bytes), .bytes([first])]))
+        case .pipeline:
+            let first = add(to: &values[key], isList: false)
+            if endsEarly { return .redis(.array([first])) }
+            let second = [get(values[key]), add(to: &values[1 - key], isList: false)]
+            return .redis(.array([first, .array(second)]))
+        case .burst: return nil
         case .mget: return .redis(.array(values.map(get)))
         case .mset:
             values = [new, new]

@@ -26,7 +26,8 @@ struct RandomScheduler {
 
     private static let families: [[KeyOperation.Kind]] = [
         [.set], [.delete, .delete, .delete, .expire, .persist, .keep],
-        [.append, .append, .append, .pop, .mget, .mset, .multi, .watch],
+        [.append, .append, .append, .pop, .mget, .mset, .multi, .watch]
+            + [.wait, .waitAny, .pipeline, .burst],
     ]
 
     init(seed: UInt64, kinds allowed: [KeyOperation.Kind]) {
@@ -45,8 +46,10 @@ struct RandomScheduler {
             kinds += family.filter(allowed.contains).shuffled(using: &random).prefix(1)
         }
         if kinds.isEmpty { kinds = allowed }
-        if kinds.contains(.pop) { kinds.append(.push) }
-        if !Set(kinds).isDisjoint(with: [.mget, .mset, .multi, .watch]) { keys = [0, 0, 1] }
+        if kinds.contains(where: { $0 == .pop || $0.isWait }) { kinds.append(.push) }
+        if !Set(kinds).isDisjoint(with: [.mget, .mset, .multi, .watch, .waitAny, .pipeline]) {
+            keys = [0, 0, 1]
+        }
         (concurrency, followsRequests) = (random.pick([2, 2, 3, 3, 5]), random.oneIn(2))
         let crashRuns = settings.options.contains(.disks) ? 1 : 100
         let odds: [(Fault, runs: Int, steps: Int)] = [
@@ -55,7 +58,11 @@ struct RandomScheduler {
             (.crash, crashRuns, 40), (.move, 16, 8),
         ]
         for (fault, runs, steps) in odds where random.oneIn(runs) { faults.append((fault, steps)) }
-        for _ in 0..<3 { settings.calm.append(operation()) }
+        for _ in 0..<3 {
+            var next = operation()
+            if next.kind.isWait { next.kind = .pop }
+            settings.calm.append(next)
+        }
     }
 
     private mutating func operation() -> KeyOperation {
@@ -107,7 +114,8 @@ struct RandomScheduler {
             choice -= share
             if choice < 0 { return .deliver(frame.link, frame.kind) }
         }
-        remainingOperations -= 1
-        return .start(operation())
+        let next = operation()
+        remainingOperations -= min(remainingOperations, next.kind == .burst ? 3 : 1)
+        return .start(next)
     }
 }

@@ -6,7 +6,7 @@ import GrepvineReplication
 /// Takes the steps of a schedule on a `SmallCluster`, acts as its clients, and checks the results.
 final class ScheduleRun {
     private struct OpenCall {
-        let session: Int
+        let request: Int
         var call: KeyHistory.Call
         /// The reply to WATCH.
         var version: Version?
@@ -32,7 +32,8 @@ final class ScheduleRun {
     /// The round trips in which any operation must succeed in the calm phase. Each takes 2 ms.
     private static let maxRoundTrips = 150
 
-    var openCalls: Int { open.count }
+    /// The calls in progress, apart from those that may wait forever.
+    var openCalls: Int { open.count { !$0.call.operation.kind.isWait } }
 
     /// Starts a cluster with the settings of a schedule, whose steps are left to the caller.
     init(_ settings: Schedule, plantedBug: NodeConfiguration.PlantedBug?, keepsTranscript: Bool) {
@@ -82,34 +83,40 @@ final class ScheduleRun {
 
     // MARK: Clients
 
-    /// Starts a call, and returns its session.
+    /// Starts the calls of an operation on a new connection. Returns the request of the last one.
     @discardableResult
     private func start(_ operation: KeyOperation) -> Int {
-        let call = KeyHistory.Call(operation: operation, number: callCount, start: nextEvent())
-        callCount += 1
-        note("\(name(of: call)) starts")
-        send(OpenCall(session: callCount, call: call))
+        let session = callCount + 1
+        for operation in operation.calls {
+            let call = KeyHistory.Call(
+                operation: operation, number: callCount, session: session, start: nextEvent())
+            callCount += 1
+            note("\(name(of: call)) starts")
+            send(OpenCall(request: callCount, call: call))
+        }
         return callCount
     }
 
     private func send(_ pending: OpenCall) {
         open.append(pending)
-        let (call, id) = (pending.call, RequestID(session: UInt64(pending.session), number: 1))
+        let call = pending.call
+        let id = RequestID(session: UInt64(call.session ?? 0), number: UInt64(pending.request))
         let key = KeyOperation.keys[call.operation.key]
         cluster.drive(call.operation.node) { node, time in
             switch call.operation.input(call.number, watched: pending.version ?? .zero) {
             case _ where !pending.hasSentWrite && pending.version == nil: node.watch(key, id)
             case _ where !pending.hasSentWrite:
                 node.handle(.request(.get(key, .quorum), id, deadline: nil), at: time)
-            case .request(let request): node.handle(.request(request, id, deadline: nil), at: time)
+            case .request(let request, let command):
+                node.submit(request, id, as: command, isFollowed: false)
             case .transaction(let transaction): node.run(transaction, id)
             }
             node.endBatch()
         }
     }
 
-    private func receive(_ response: Response, in session: Int) {
-        guard let index = open.firstIndex(where: { $0.session == session }) else {
+    private func receive(_ response: Response, to request: Int) {
+        guard let index = open.firstIndex(where: { $0.request == request }) else {
             return report(.extraReply, "\(response)")
         }
         var pending = open.remove(at: index)
@@ -137,8 +144,8 @@ final class ScheduleRun {
     /// could read it at this moment.
     private func observe() {
         while !cluster.responses.isEmpty {
-            let (session, response) = cluster.responses.removeFirst()
-            receive(response, in: session)
+            let (request, response) = cluster.responses.removeFirst()
+            receive(response, to: request)
         }
         for (index, key) in KeyOperation.keys.enumerated() {
             if transcript != nil { logVersions(of: index) }
@@ -208,9 +215,28 @@ final class ScheduleRun {
         return true
     }
 
+    /// Waits until all calls have ended. A client may stay blocked only while its keys are empty,
+    /// and is then unblocked.
     private func awaitQuiet() {
-        guard !run(for: 30_000, until: { open.isEmpty && cluster.isQuiet }) else { return }
-        report(.stuck, open.map { name(of: $0.call) }.joined(separator: ", "))
+        let isQuiet = run(for: 30_000) {
+            guard open.allSatisfy({ mayStayBlocked($0.call.operation) }), cluster.isQuiet else {
+                return false
+            }
+            for call in open.map(\.call) {
+                cluster.drive(call.operation.node) { node, _ in
+                    _ = node.unblock(UInt64(call.session ?? 0), withError: false)
+                }
+            }
+            observe()
+            return open.isEmpty
+        }
+        if !isQuiet { report(.stuck, open.map { name(of: $0.call) }.joined(separator: ", ")) }
+    }
+
+    private func mayStayBlocked(_ operation: KeyOperation) -> Bool {
+        let keys = operation.kind == .wait ? [KeyOperation.keys[operation.key]] : KeyOperation.keys
+        return operation.kind.isWait
+            && keys.allSatisfy { cluster.agreedRecord(of: $0, known: nil)?.value.exists != true }
     }
 
     /// Runs operations concurrently.
@@ -221,13 +247,13 @@ final class ScheduleRun {
         roundTrips: Int = maxRoundTrips
     ) {
         var repeating = load.map(start)
-        let sessions = operations.map(start)
+        let requests = operations.map(start)
         let isDone = run(for: 2 * roundTrips) {
             for index in load.indices
-            where !open.contains(where: { $0.session == repeating[index] }) {
+            where !open.contains(where: { $0.request == repeating[index] }) {
                 repeating[index] = start(load[index])
             }
-            return !open.contains { sessions.contains($0.session) }
+            return !open.contains { requests.contains($0.request) }
         }
         if !isDone { report(.delay, "\(operations) took more than \(roundTrips) round trips") }
     }

@@ -34,8 +34,8 @@ final class SmallCluster {
     let links: [Link]
     /// The time in milliseconds.
     private(set) var now = 10_000
-    /// The responses that the caller has yet to take, with the sessions of their requests.
-    var responses: [(session: Int, response: Response)] = []
+    /// The responses that the caller has yet to take, with the numbers of their requests.
+    var responses: [(request: Int, response: Response)] = []
     /// The number of the request or timer that has led, by a chain of frames, to the latest event.
     private(set) var cause = 0
     private var causeCount = 0
@@ -215,7 +215,7 @@ final class SmallCluster {
 
     private func perform(_ effect: NodeEffect, of node: Int) {
         switch effect {
-        case .reply(let response, let id): responses.append((Int(id.session), response))
+        case .reply(let response, let id): responses.append((Int(id.number), response))
         case .persist(let state): states[node] = state
         case .datagram(let bytes, let address):
             guard let target = Self.members.firstIndex(where: { $0.address == address }) else {
@@ -386,7 +386,7 @@ extension PeerMessageKind {
         switch self {
         case .prepare, .prepareRejected, .promiseRelease, .forwardReply, .forwardBatch,
             .forwardBatchReply, .outcomeQuery, .outcomeReply, .fetchReply, .topology,
-            .horizonPropose:
+            .horizonPropose, .track, .invalidate:
             true
         default: isClientTraffic
         }

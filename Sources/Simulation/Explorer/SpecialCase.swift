@@ -10,7 +10,7 @@ package enum SpecialCase: CaseIterable, Sendable {
     case prepareRejected, roundRetried, promiseAbandoned, copiedByAntiEntropy, tombstonesPurged
     case writeAboveIntent, writeFenced, commandLate
     case outcomeApplied, outcomeNotApplied, outcomeUnknown
-    case transactionRecovered, transactionsGrouped
+    case transactionRecovered, transactionsGrouped, clientWoken
 
     init?(_ kind: PeerMessageKind, _ body: UnsafeRawBufferPointer) {
         switch kind {
@@ -51,6 +51,7 @@ package enum SpecialCase: CaseIterable, Sendable {
             (.promiseAbandoned, metrics.abandonedPromises),
             (.transactionRecovered, metrics.transactionsRecovered),
             (.transactionsGrouped, metrics.transactionsGrouped),
+            (.clientWoken, metrics.blockedClientWakeUps),
         ]
         return counts.filter { $1 > 0 }.map(\.0)
     }

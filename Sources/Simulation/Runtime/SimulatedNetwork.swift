@@ -24,8 +24,11 @@ package struct SimulatedNetwork {
     package var bandwidth: Int?
     package private(set) var lost = 0
     package private(set) var duplicated = 0
+    /// The bytes of all frames so far, by the raw value of their kind.
+    var frameBytes = [Int](repeating: 0, count: 256)
     /// Base latency of each directed link, in nanoseconds.
     private var delays: [Int64]
+    private var hasJitter = true
     /// Number of active faults that block each directed link.
     private var blocks: [Int]
     /// When each directed link has sent all of its frames, in nanoseconds.
@@ -42,6 +45,12 @@ package struct SimulatedNetwork {
             delays.append(Int64.random(in: 50_000...2_000_000, using: &random))
         }
         self.delays = delays
+    }
+
+    /// Gives each link a round-trip time without jitter, by the indices of its ends.
+    package mutating func setRoundTrips(_ roundTrip: (Int, Int) -> Duration) {
+        delays = (0..<count * count).map { roundTrip($0 / count, $0 % count).wholeNanoseconds / 2 }
+        hasJitter = false
     }
 
     package func isBlocked(from source: Int, to target: Int) -> Bool {
@@ -97,7 +106,8 @@ package struct SimulatedNetwork {
         from source: Int, to target: Int
     ) -> (delay: Int64, keepsOrder: Bool) {
         let baseDelay = delays[source * count + target]
-        var delay = baseDelay + Int64.random(in: 0...baseDelay / 4, using: &random)
+        var delay = baseDelay
+        if hasJitter { delay += Int64.random(in: 0...baseDelay / 4, using: &random) }
         if happens(conditions.longDelayProbability) {
             delay += Int64.random(in: 0...conditions.longDelay.wholeNanoseconds, using: &random)
         }

@@ -335,6 +335,11 @@ extension Simulator {
         case .dial(let peer):
             guard process.links[peer]?.connection == nil else { return }
             queue.add(.connect(machine: machine.index, boot: machine.boot, peer: peer), at: now)
+        case .reconnect(let peer):
+            guard let connection = process.links[peer]?.connection else { return }
+            count("silent connection replaced")
+            queue.add(.closedAtCaller(connection), at: now)
+            queue.add(.closedAtCallee(connection), at: max(now, connection.lastArrival) + 1000)
         case .search(let task):
             countIfCompressed("grep", on: machine)
             process.searches.submit(task, now: moment(machine).instant)
@@ -456,11 +461,10 @@ extension Simulator {
         }
     }
 
-    private func isWrite(_ frame: [UInt8]) -> Bool {
+    private func kind(of frame: [UInt8]) -> PeerMessageKind? {
         frame.withUnsafeBytes { bytes in
-            guard case .frame(let header, _, _) = FrameDecoder().decode(bytes) else { return false }
-            return [PeerMessageKind.write, .deltaBatch, .writeBatch, .acceptBatch].contains(
-                PeerMessageKind(rawValue: header.kind))
+            guard case .frame(let header, _, _) = FrameDecoder().decode(bytes) else { return nil }
+            return PeerMessageKind(rawValue: header.kind)
         }
     }
 
@@ -472,7 +476,11 @@ extension Simulator {
         // Never duplicate a write frame, as TCP never would. Other frames tolerate duplication, but
         // reporting "nothing was written" relies on an owner not accepting a copy of a write that
         // it has rejected (rule W4). Retries already test writes that are sent twice.
-        if copies.count > 1, isWrite(bytes) { copies.removeLast() }
+        let kind = kind(of: bytes)
+        if copies.count > 1, [.write, .deltaBatch, .writeBatch, .acceptBatch].contains(kind) {
+            copies.removeLast()
+        }
+        network.frameBytes[Int(kind?.rawValue ?? 0)] += bytes.count
         guard !copies.isEmpty, let sent = transmit(bytes.count, on: connection, toCallee: toCallee)
         else { return }
         for copy in copies {

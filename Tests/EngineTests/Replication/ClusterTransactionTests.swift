@@ -272,9 +272,17 @@ struct TransactionQueueTests {
         for (id, keys) in zip(1..., keys) { queue.add(UInt64(id), keys: keys, weight: 1) }
         let started = [queue.takeReady(), queue.takeReady()]
         #expect(started == [1, 2])
-        #expect(queue.followers(of: 1, atMost: 10) { _ in true } == [3, 8, 5])
-        #expect(queue.followers(of: 1, atMost: 10) { $0 != 3 } == [5])
-        #expect(queue.followers(of: 1, atMost: 2) { _ in true } == [3, 5])
+        func followers(atMost limit: Int, except refused: UInt64? = nil) -> [UInt64] {
+            var accepted: [UInt64] = []
+            queue.forEachFollower(of: 1, atMost: limit) {
+                if $0 != refused { accepted.append($0) }
+                return $0 != refused
+            }
+            return accepted
+        }
+        #expect(followers(atMost: 10) == [3, 8, 5])
+        #expect(followers(atMost: 10, except: 3) == [5])
+        #expect(followers(atMost: 2) == [3, 5])
     }
 
     @Test("a heavy transaction waits for other heavy ones, and a light one passes it")

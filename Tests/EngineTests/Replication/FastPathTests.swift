@@ -129,7 +129,7 @@ struct FastPathTests {
             ["GET", "other"],
         ])
         #expect(reply == "+OK\r\n$1\r\n1\r\n+OK\r\n+OK\r\n$1\r\n3\r\n$-1\r\n")
-        #expect(frames[.writeBatch] == 6, "each write starts after the previous one completes")
+        #expect(frames[.writeBatch] == 2, "the writes after the first form one atomic command")
     }
 
     @Test("an unresponsive owner does not delay replies and gets the writes later (W1, H1)")

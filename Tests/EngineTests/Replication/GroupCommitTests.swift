@@ -7,8 +7,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-/// Each test sends its transactions to the first node at once. The first starts alone, and the
-/// second leads the others.
+/// Each test sends its transactions to the first node at once. The first leads the others.
 @Suite("Group commit of transactions")
 struct GroupCommitTests {
     private let cluster = ThreeNodeCluster()
@@ -49,7 +48,7 @@ struct GroupCommitTests {
     private func step(until condition: (RunningTransaction) -> Bool) throws {
         func isReached() -> Bool {
             cluster.nodes[0].node.transactions.transactions.values.contains {
-                !$0.followers.isEmpty && condition($0)
+                !$0.group.followers.isEmpty && condition($0)
             }
         }
         cluster.isolated = [2]
@@ -71,7 +70,7 @@ struct GroupCommitTests {
     func order() {
         start((1...20).map { Self.increment("k\($0)") })
         #expect(finish() == Self.integers(1...20))
-        #expect(grouped == 18)
+        #expect(grouped == 19)
         for number in 1...20 { #expect(cluster.value(of: "k\(number)", at: 1) == "\(number)") }
     }
 
@@ -82,11 +81,11 @@ struct GroupCommitTests {
         if case .atomic(.error, _) = replies[position] { replies.remove(at: position) }
         #expect(replies == Self.integers(1...3))
         #expect(cluster.value(of: "k\(position)", at: 1) == nil)
-        #expect(grouped == 2)
+        #expect(grouped == 3)
     }
 
     @Test(
-        "a transaction that needs more than its keys, or runs for long, ends its group", .long,
+        "a transaction may compute keys or publish in a group, but not run for long", .long,
         arguments: [
             "redis.call('incr', 'undeclared')", "redis.call('publish', 'news', n)",
             "for i = 1, 2e6 do end",
@@ -94,7 +93,7 @@ struct GroupCommitTests {
     func shortGroup(_ prelude: String, _ position: Int) {
         start((0...4).map { Self.increment("k\($0)", after: $0 == position ? prelude : "") })
         #expect(finish() == Self.integers(1...5))
-        #expect(grouped < 3)
+        #expect((grouped == 4) == prelude.hasPrefix("redis"))
         #expect(cluster.value(of: "undeclared", at: 1) == (prelude.contains("incr") ? "1" : nil))
     }
 
@@ -104,7 +103,7 @@ struct GroupCommitTests {
         cluster.nodes[0].node.effects = []
         start((0..<40).map { _ in Self.script("return #redis.call('get', 'hot')", "hot") })
         #expect(finish() == Self.integers(repeatElement(200_000, count: 40)))
-        #expect(grouped == 37)
+        #expect(grouped == 38)
     }
 
     @Test("a group ends once its members have produced large values")
@@ -112,7 +111,7 @@ struct GroupCommitTests {
         let prelude = "redis.call('setrange', KEYS[2], 199999, 'x')"
         start((1...25).map { Self.increment("k\($0)", after: prelude) })
         #expect(finish() == Self.integers(1...25))
-        #expect(grouped == 22)
+        #expect(grouped == 23)
     }
 
     @Test("a follower keeps its own restrictions")
@@ -130,7 +129,7 @@ struct GroupCommitTests {
         start(
             ["get", "incr", "decr"].map { Self.script("return redis.call('\($0)', 'hot')", "hot") })
         #expect(finish().suffix(2) == Self.integers([6, 5]))
-        #expect(grouped == 1)
+        #expect(grouped == 2)
         cluster.nodes[0].node.effects = []
         #expect(
             cluster.call([["MULTI"], ["SET", "hot", "0"], ["EXEC"]]).reply.hasSuffix("*-1\r\n"))
@@ -165,7 +164,8 @@ struct GroupCommitTests {
         start([Self.increment("a"), Self.increment("b"), Self.increment("c"), Self.increment("d")])
         try step { $0.stage == .reading }
         cluster.nodes[0].change { node in
-            let leader = node.transactions.transactions.first { !$1.followers.isEmpty }?.key ?? 0
+            let leader =
+                node.transactions.transactions.first { !$1.group.followers.isEmpty }?.key ?? 0
             let failure = Failure(.overloaded, cause: "the owners are full", outcome: .notApplied)
             node.transactions.transactions[leader]?.failure = failure
         }

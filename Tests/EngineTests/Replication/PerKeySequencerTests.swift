@@ -29,17 +29,17 @@ struct PerKeySequencerTests {
         #expect(Self.admit(&sequencer, .get("other", nil), 4))
         #expect(Self.admit(&sequencer, .get("k", nil), 5, session: 2))
         #expect(sequencer.bytes == 2)
-        #expect(sequencer.takeReady() == nil)
+        #expect(sequencer.takeReady(until: .distantFuture) == nil)
         let queueID = PerKeySequencer.queueID(of: 1, "k")
         sequencer.complete(queueID, wrote: Self.written)
-        #expect(sequencer.takeReady()?.waiting.id.number == 2)
+        #expect(sequencer.takeReady(until: .distantFuture)?.waiting.id.number == 2)
         #expect(sequencer.bytes == 0)
         sequencer.complete(queueID, wrote: Self.written)
-        let last = sequencer.takeReady()
+        let last = sequencer.takeReady(until: .distantFuture)
         #expect(last?.waiting.id.number == 3)
         #expect(last?.after.clock.rawValue == 7, "the read must see the preceding write")
         sequencer.complete(queueID, wrote: .zero)
-        #expect(sequencer.takeReady() == nil)
+        #expect(sequencer.takeReady(until: .distantFuture) == nil)
         #expect(Self.admit(&sequencer, .get("k", nil), 6), "the queue is empty")
     }
 
@@ -52,7 +52,7 @@ struct PerKeySequencerTests {
         _ = Self.admit(&sequencer, .get("k", nil), 6)
         let queueID = PerKeySequencer.queueID(of: 1, "k")
         sequencer.complete(queueID, wrote: Self.written)
-        #expect(sequencer.takeReady()?.waiting.id.number == 2)
+        #expect(sequencer.takeReady(until: .distantFuture)?.waiting.id.number == 2)
         #expect(sequencer.takeIdentical(queueID, to: .get("k", nil)).map(\.number) == [3, 4])
     }
 
@@ -66,12 +66,33 @@ struct PerKeySequencerTests {
         _ = Self.admit(&sequencer, .get("k", nil), 301)
         _ = Self.admit(&sequencer, .atomic("k", AtomicCommand("incr")), 302)
         let queueID = PerKeySequencer.queueID(of: 1, "k")
-        #expect(sequencer.takeBatchableCommands(queueID).map(\.id.number) == Array(2...256))
-        #expect(sequencer.takeBatchableCommands(queueID).map(\.id.number) == Array(257...300))
-        #expect(sequencer.takeBatchableCommands(queueID).isEmpty)
+        func takeBatch() -> [UInt64] {
+            let count = sequencer.batchableCommands(queueID, NodeConfiguration()).count
+            return sequencer.take(count, from: queueID).map(\.number)
+        }
+        #expect(takeBatch() == Array(2...256))
+        #expect(takeBatch() == Array(257...300))
+        #expect(takeBatch().isEmpty)
         #expect(sequencer.takeIdentical(queueID, to: .get("k", nil)).count == 1)
-        #expect(sequencer.takeBatchableCommands(queueID).map(\.id.number) == [302])
+        #expect(takeBatch() == [302])
         #expect(sequencer.bytes == 0)
+    }
+
+    @Test("a deadline starts with its request, unless the request before it has failed")
+    func deadlines() {
+        var sequencer = PerKeySequencer()
+        let queueID = PerKeySequencer.queueID(of: 1, "k")
+        let (arrival, later) = (Instant(nanoseconds: 5), Instant(nanoseconds: 9))
+        for number: UInt64 in 1...4 {
+            _ = sequencer.admit(
+                queueID, .delete("k", nil), RequestID(session: 1, number: number),
+                deadline: arrival, hasClientDeadline: number == 3)
+        }
+        let deadlines = [false, false, true].map { hasFailed in
+            sequencer.complete(queueID, wrote: .zero, hasFailed: hasFailed)
+            return sequencer.takeReady(until: later)?.waiting.deadline
+        }
+        #expect(deadlines == [later, arrival, arrival])
     }
 
     @Test("100,000 requests that fail immediately do not overflow the stack", .long)

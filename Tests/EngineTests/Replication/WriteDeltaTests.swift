@@ -117,11 +117,12 @@ struct WriteDeltaTests {
 
     /// Returns the item of a `deltaBatch` that turns `base` into `record`.
     private static func item(_ record: Record) -> [UInt8]? {
-        withView(base) { base in
-            let delta = record.value.withUnsafeBytes { RecordDelta($0, against: base) }
-            return (record.encoded() + [0, 0, 0, 0, 0]).withUnsafeBytes {
-                delta?.item(replacing: $0)
-            }
+        let base = base
+        let delta = ValueDelta(
+            record.value.span.bytes, against: base.value.span.bytes, version: base.version,
+            overhead: base.key.bytes.count)
+        return (record.encoded() + [0, 0, 0, 0, 0]).withUnsafeBytes {
+            delta?.item(replacing: $0, baseKey: base.key)
         }
     }
 

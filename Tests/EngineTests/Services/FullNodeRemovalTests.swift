@@ -169,8 +169,9 @@ extension TransactionWrites {
     /// The writes of a transaction that creates strings of `size` bytes.
     init(creating keys: [Key], size: Int) {
         var run = RunningTransaction(
-            request: RequestID(session: 1, number: 0), transaction: Transaction(.commands([])),
-            keys: keys, size: 0, isBlind: true, deadline: .distantFuture, isProbing: false)
+            request: RequestID(session: 1, number: 0),
+            members: [TransactionGroup.Member(Transaction(.commands([])), keys: keys, of: 1)],
+            size: 0, isBlind: true, deadline: .distantFuture, isProbing: false)
         var changes: [Key: StoredValue?] = [:]
         for key in keys {
             run.ballots[key] = .zero

@@ -101,8 +101,7 @@ enum PubSubCommands {
             return client.reply(error: error, &output)
         }
         let command = PendingCommand(
-            .publish(channelPrefix: toShard ? Subscriptions.shardPrefix : []), .commandReply,
-            waitsForEarlierCommands: true)
+            .publish(channelPrefix: toShard ? Subscriptions.shardPrefix : []), .commandReply)
         client.submit(command, arguments, node: &node, output: output)
     }
 

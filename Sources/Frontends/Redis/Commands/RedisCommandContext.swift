@@ -78,8 +78,15 @@ struct RedisCommandContext {
         return request
     }
 
+    /// Whether no earlier command of the connection keeps one on this key from starting now.
+    func mayStart(on key: Key, _ node: borrowing Node) -> Bool {
+        !connection.deferred.hasTransactions
+            && (!connection.mayDefer || key.bytes.withUnsafeBytes { node.isKeyIdle($0, for: id) })
+    }
+
     /// Sends the request for a reply that was reserved with `reserveReply`.
     func submit(_ request: Request, _ id: RequestID, node: inout Node) {
+        connection.waitForZone(after: request, id, node: &node)
         let request = state.tracking == nil ? request : connection.tracked(request, id, node: &node)
         node.handle(.request(request, id, deadline: nil), at: node.now)
     }

@@ -29,8 +29,6 @@ enum ScriptingCommands {
         ) { function($0, $1, output: &$3) },
     ]
 
-    private static let evalName = Array(AtomicCommand.scriptName.utf8)
-
     /// Implements `EVAL script numkeys [key …] [argument …]`. For EVALSHA, the first argument is
     /// the script's SHA1 digest.
     private static func evaluate(
@@ -52,24 +50,9 @@ enum ScriptingCommands {
         let isReadOnly = !command.isWrite || forbidsWrites(text)
         let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
         let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
-        let requestKind: PendingCommand.RequestKind
-        // An atomic command may run on another node, which does not know the caller's rights and
-        // does not report the keys that the script reads.
-        if keys == 1, client.state.database == 0, !isReadOnly, client.state.tracking == nil,
-            client.caller.permissions.isUnrestricted, Key.isValid(names[0])
-        {
-            requestKind = .atomic(AtomicCommand([evalName, text] + values), key: 3)
-        } else {
-            var transaction = Transaction(.script(text, keys: names, arguments: values))
-            (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
-            requestKind = .transaction(transaction)
-        }
-        // The keys that a script accesses are known only once it runs, so no other command of this
-        // client may overlap with it.
-        client.submit(
-            PendingCommand(requestKind, .commandReply, isBarrier: true), arguments,
-            node: &node,
-            output: output)
+        var transaction = Transaction(.script(text, keys: names, arguments: values))
+        (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
+        client.submit(PendingCommand(transaction), arguments, node: &node, output: output)
     }
 
     /// Returns the error for a call of a script whose number of keys is invalid or, failing that,

@@ -125,7 +125,8 @@ enum TransactionCommands {
     }
 
     /// Runs the queued commands. Commands on a single key run as one atomic command, which is
-    /// cheaper than a transaction, unless it is a watched key without a record (rule C9).
+    /// cheaper than a transaction, unless it is a watched key without a record (rule C9). A block
+    /// that would have to wait for its turn joins the connection's other transactions instead.
     private static func exec(
         _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: inout IOBuffer
@@ -150,7 +151,8 @@ enum TransactionCommands {
             return client.reply(&output) { $0.appendArrayHeader(0) }
         }
         if let (key, atomicCommands) = singleKeyCommands(of: multiState),
-            watched.map({ $0.keys == [key] && $0.versions[0].removalBound == nil }) ?? true,
+            watched.map({ $0.keys == [key] && $0.versions[0].removalBound == nil })
+                ?? client.mayStart(on: key, node),
             !client.state.needsOwnVersions || !atomicCommands.contains(where: \.mayWrite)
         {
             let condition = watched.map { AtomicCommand.Condition.hasVersion($0.versions[0]) }

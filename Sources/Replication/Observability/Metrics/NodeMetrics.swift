@@ -73,8 +73,10 @@ package struct NodeMetrics: Sendable {
     package var abandonedPromises: UInt64 = 0
     /// Transactions of other coordinators whose writes this node completed.
     package var transactionsRecovered: UInt64 = 0
-    /// Transactions that shared the rounds of an earlier transaction on the same key.
+    /// Transactions that shared the rounds of an earlier one on the same key or connection.
     package var transactionsGrouped: UInt64 = 0
+    /// Blocked clients that have run their command again after a notice about one of their keys.
+    package var blockedClientWakeUps: UInt64 = 0
     /// The runs of scripts and blocks that were performed on the worker thread.
     package var longTransactionRuns: UInt64 = 0
     package var versionsReused: UInt64 = 0

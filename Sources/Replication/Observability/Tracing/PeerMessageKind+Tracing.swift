@@ -30,7 +30,8 @@ extension PeerMessageKind {
         switch self {
         case .write, .writeBatch: .request(.write, name: "replica/write")
         case .acceptBatch, .deltaBatch: .request(.write, name: "replica/accept")
-        case .read, .readBatch, .versionBatch: .request(.read, name: "replica/read")
+        case .read, .projectedRead, .readBatch, .versionBatch:
+            .request(.read, name: "replica/read")
         case .prepare, .prepareBatch: .request(.read, name: "replica/prepare")
         case .forwardBatch: .request(.forward, name: "proposer/execute")
         case .grepOpen: .request(.grep, name: Self.searchSpanName)

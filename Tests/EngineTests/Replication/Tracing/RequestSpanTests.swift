@@ -70,7 +70,7 @@ struct RequestSpanTests {
         test.cluster.run(for: .milliseconds(200))
         _ = test.cluster.call([])
         let paths = test.takeSpans().paths
-        #expect(paths.contains("BLPOP@0 > replica/read@0"), "\(paths)")
+        #expect(paths.contains("BLPOP@0 > proposer/execute@0"), "\(paths)")
     }
 
     @Test("commands in a pipeline are sampled at the ratio, and each trace has only its own spans")

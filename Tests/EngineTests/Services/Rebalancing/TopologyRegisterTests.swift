@@ -138,7 +138,7 @@ struct TopologyRegisterTests {
     @Test("a council that has lost all votes can decide again once all members have replied")
     func allVotesLost() {
         for test in cluster.nodes { test.change { $0.register.forgetVotes(&$0.context) } }
-        run(seconds: 5)
+        run(seconds: 4)
         #expect(votes(at: 0) == nil, "a round of the previous boot may still be running")
         run(seconds: 3)
         propose(at: 2)

@@ -1,0 +1,93 @@
+package import GrepvineDistCore
+
+/// The result of a run of a blocking command that has found no data: what its client waits for.
+package struct EmptyResult {
+    /// The versions of the keys from before the run, and whether each had a value. A later change
+    /// of any of them is a reason to run the command again.
+    package var keys: [(key: Key, version: Version, exists: Bool)] = []
+    /// The command for later runs, such as an XREAD whose `$` was resolved to an ID.
+    package var command: [[UInt8]]?
+
+    package init(command: [[UInt8]]? = nil) { self.command = command }
+
+    /// The result as a reply. No reply of a blocking command is an array that starts with null.
+    package var reply: CommandReply {
+        let states = keys.map {
+            CommandReply.array([
+                .bytes($0.key.bytes), .text($0.version.description), .flag($0.exists),
+            ])
+        }
+        return .array([.null, .array(states), .array((command ?? []).map(CommandReply.bytes))])
+    }
+
+    /// Returns nil for a reply that has data or is an error.
+    package init?(_ reply: CommandReply) {
+        let parts = reply.elements
+        guard parts.count == 3, parts[0] == .null else { return nil }
+        for state in parts[1].elements.map(\.elements) where state.count == 3 {
+            guard case .bytes(let key) = state[0], case .bytes(let text) = state[1] else {
+                continue
+            }
+            let version = Version(String(decoding: text, as: UTF8.self)) ?? .zero
+            keys.append((Key(key), version, state[2] == .flag(true)))
+        }
+        let arguments = parts[2].elements.compactMap(\.argument)
+        command = arguments.isEmpty ? nil : arguments
+    }
+}
+
+/// Blocking commands as atomic commands (docs/design/atomic-commands.md).
+extension AtomicCommand {
+    private static let attemptName = "attempt"
+
+    /// Creates one run of a blocking command that names a single key. It never waits.
+    package init(attempting command: [[UInt8]]) {
+        self.init([Array(Self.attemptName.utf8)] + command)
+    }
+
+    static let blockingAttempt = CommandDefinition.hidden(
+        attemptName, traits: [.removes, .editsInPlace]
+    ) {
+        (value, arguments, context) throws(CommandFailure) in
+        guard CommandDefinition.named(try arguments[1])?.blocking ?? .never != .never else {
+            throw .syntax
+        }
+        var transaction = TransactionContext(sharing: value, context)
+        let reply = transaction.perform(Array(arguments.rest(1)))
+        value = transaction.entries[0].value
+        guard reply == .null else { return reply }
+        var result = EmptyResult()
+        result.keys = [(Key(context.key), context.version ?? .zero, value != nil)]
+        return result.reply
+    }
+
+    /// Returns the command that puts back what a blocking pop has taken, with its key. Nil for
+    /// BLMOVE and XREADGROUP, whose elements stay in another list or in the pending entries.
+    package static func undoing(_ command: [[UInt8]], reply: CommandReply) -> (Key, AtomicCommand)?
+    {
+        guard case .array(let parts) = reply, parts.count > 1, let key = parts[0].argument,
+            let definition = CommandDefinition.named(command[0])
+        else { return nil }
+        func strings(in reply: CommandReply) -> [[UInt8]] {
+            reply.argument.map { [$0] } ?? reply.elements.flatMap(strings)
+        }
+        // Reversed, the elements get their old order, and each score precedes its member.
+        let taken = parts.dropFirst().flatMap(strings).reversed()
+        let keys = TransactionContext.keyPositions(of: command)
+        let side = definition.blocking == .firstArgument ? command[(keys.last ?? 0) + 1] : []
+        let isLeft = definition.name == "blpop" || side.map { $0 | 0x20 } == Array("left".utf8)
+        let name = definition.group == "sortedset" ? "zadd" : isLeft ? "lpush" : "rpush"
+        return (Key(key), AtomicCommand([Array(name.utf8)] + taken))
+    }
+}
+
+extension CommandReply {
+    /// A string or a score as the argument of a command; nil for any other reply.
+    fileprivate var argument: [UInt8]? {
+        switch self {
+        case .bytes(let bytes): bytes
+        case .double(let number): Array(number.description.utf8)
+        default: nil
+        }
+    }
+}

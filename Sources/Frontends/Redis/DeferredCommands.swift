@@ -1,0 +1,88 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+
+/// The transactions and Pub/Sub messages of a connection that have their place in the `ReplyQueue`,
+/// but start only when the commands before them have finished (docs/design/front-ends.md).
+///
+/// The connection goes on reading meanwhile, so that consecutive transactions are submitted as one
+/// pipeline and share their round trips.
+struct DeferredCommands {
+    enum Work {
+        case transaction(Transaction)
+        case publish(channel: [UInt8], payload: [UInt8])
+    }
+
+    /// The commands with their request numbers, oldest first. Transactions are always the last.
+    private var commands: ArraySlice<(number: UInt64, work: Work, size: Int)> = []
+    /// The number of transactions at the front that have been submitted.
+    private(set) var submitted = 0
+    /// The most transactions to submit at once. The keys of those that do not run are locked in
+    /// vain, so it shrinks after a pipeline that has ended early.
+    private var window = maxWindow
+    /// The requests before this number have their results, or are messages that have been sent.
+    private var settledUpTo: UInt64 = 0
+    private(set) var bytes = 0
+    private(set) var hasTransactions = false
+
+    private static let maxWindow = 256
+
+    var isEmpty: Bool { commands.isEmpty }
+    var hasUnsubmitted: Bool { commands.count > submitted }
+
+    /// The request number under which the submitted transactions run.
+    var running: UInt64? { submitted > 0 ? commands.first?.number : nil }
+
+    mutating func append(_ work: Work, number: UInt64, size: Int) {
+        commands.append((number, work, size))
+        bytes += size
+        if case .transaction = work { hasTransactions = true }
+    }
+
+    /// Whether the oldest command may start.
+    func isReady(_ queue: borrowing ReplyQueue) -> Bool {
+        guard submitted == 0, let number = commands.first?.number else { return false }
+        return queue.hasResults(from: settledUpTo, before: number)
+    }
+
+    /// Returns the oldest command. A transaction has those that follow it as its pipeline, and
+    /// stays here until `finish`.
+    mutating func start() -> (number: UInt64, work: Work) {
+        let (number, work, _) = commands[commands.startIndex]
+        guard case .transaction(var transaction) = work else {
+            settledUpTo = number + 1
+            _ = remove(1)
+            return (number, work)
+        }
+        for case (_, .transaction(let next), _) in commands.prefix(window).dropFirst() {
+            transaction.pipeline.append(next)
+        }
+        submitted = 1 + transaction.pipeline.count
+        return (number, .transaction(transaction))
+    }
+
+    /// Divides the response to the submitted transactions among those that it applies to. The
+    /// others are submitted again.
+    mutating func finish(with response: Response) -> [(number: UInt64, response: Response)] {
+        var responses = [response]
+        switch response {
+        case .atomic(.array(let replies), let version) where submitted > 1:
+            responses = replies.map { .atomic($0, version) }
+        // Any of the others may have been part of the commit.
+        case .failure(let failure) where !failure.isDefinite:
+            let unknown = Failure(failure.code, cause: failure.cause, outcome: .unknown)
+            responses += Array(repeating: .failure(unknown), count: submitted - 1)
+        default: break
+        }
+        window = responses.count < submitted ? max(16, 2 * responses.count) : 2 * window
+        (window, submitted) = (min(window, Self.maxWindow), 0)
+        return Array(zip(remove(responses.count), responses))
+    }
+
+    private mutating func remove(_ count: Int) -> [UInt64] {
+        let numbers = commands.prefix(count).map(\.number)
+        bytes -= commands.prefix(count).reduce(0) { $0 + $1.size }
+        commands.removeFirst(count)
+        if commands.isEmpty { (commands, hasTransactions) = ([], false) }
+        return numbers
+    }
+}

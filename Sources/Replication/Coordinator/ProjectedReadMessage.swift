@@ -1,0 +1,112 @@
+import GrepvineDataTypes
+package import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// `projectedRead`: a read for which the replica may return the reply to a command, its
+/// *projection*, in place of a large value (docs/design/replication.md). The body holds the key
+/// with a 2-byte length, and each argument of the command with a 4-byte length.
+package struct ProjectedReadMessage: DecodablePeerMessage, Equatable {
+    package static let kind = PeerMessageKind.projectedRead
+
+    let key: Key
+    let command: AtomicCommand
+
+    /// The size in bytes up to which a value is cheaper to send than to evaluate.
+    static let maxPlainSize = 1024
+    /// The size in bytes of the largest command that is worth sending.
+    static let maxCommandSize = 16 << 10
+
+    package init(_ command: AtomicCommand, on key: Key) {
+        (self.command, self.key) = (command, key)
+    }
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 32 + key.bytes.count + command.size)
+        body.write(uint16Prefixed: key.bytes)
+        for argument in command.arguments {
+            body.write(UInt32(argument.count))
+            body.write(raw: argument)
+        }
+        return body.bytes
+    }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = BatchItemReader(body)
+        guard let key = reader.key() else { return nil }
+        var arguments: [[UInt8]] = []
+        while reader.remaining > 0 {
+            guard let argument = reader.string() else { return nil }
+            arguments.append(Array(argument))
+        }
+        self.init(AtomicCommand(arguments), on: Key(Array(key)))
+        guard !command.mayWrite else { return nil }
+    }
+}
+
+extension Record {
+    /// The content type of a record whose value is the length of the real one (8 bytes) and an
+    /// encoded response. No stored record has it.
+    private static let projectedType = ContentType.metadataRecord
+
+    var isProjected: Bool { contentType == Self.projectedType }
+
+    /// The response and the length of the value, if this record stands for a projection.
+    var projected: (response: Response, length: Int)? {
+        guard isProjected, value.count > 8 else { return nil }
+        return value.withUnsafeBytes { bytes in
+            let response = try? Response(decoding: UnsafeRawBufferPointer(rebasing: bytes[8...]))
+            return response.map { ($0, Int(min(bytes.word(at: 0), UInt64(Self.maxValueSize)))) }
+        }
+    }
+
+    /// Returns the record that stands for a reply; nil if that saves nothing.
+    fileprivate func projecting(_ reply: CommandReply) -> Record? {
+        guard reply.size < value.count / 2 || contentType.isChunked else { return nil }
+        var bytes = ByteWriter(capacity: 64 + reply.size)
+        bytes.write(UInt64(value.count))
+        bytes.write(raw: Response.atomic(reply, .zero).encoded())
+        return Record(
+            key: key, version: version, contentType: Self.projectedType, value: bytes.bytes)
+    }
+}
+
+extension LocalReplica {
+    /// Handles another node's projected read. Anything but a large value that can be evaluated at
+    /// once is answered as an ordinary read.
+    package mutating func receive(
+        _ message: ProjectedReadMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext
+    ) {
+        if let reply = evaluate(message, epoch: envelope.header.epoch, &context) {
+            _ = context.send(ReadReplyMessage(reply), envelope.request, to: envelope.sender)
+            return
+        }
+        message.key.bytes.withUnsafeBytes {
+            receiveRead(of: $0, prepare: nil, wantsValue: true, envelope, &context)
+        }
+    }
+
+    private mutating func evaluate(
+        _ message: ProjectedReadMessage, epoch: UInt64, _ context: inout NodeContext
+    ) -> ReplicaReadReply? {
+        let (key, command, partition) = (message.key, message.command, Partition(of: message.key))
+        guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition),
+            !promises.isLocked(store.hash(of: key)), let stored = store.find(key),
+            stored.contentType.isChunked
+                ? ReadExtent(of: command) == nil
+                : stored.valueLength > ProjectedReadMessage.maxPlainSize,
+            let record = loadRecord(key, partition, &context)
+        else { return nil }
+        var reply = key.bytes.withUnsafeBytes { readReply($0, partition, context) }
+        guard reply.state == .value else { return nil }
+        var value: StoredValue? = StoredValue(record)
+        let chunks = ChunkCache()
+        if record.contentType.isChunked { value?.chunks = chunks }
+        var commandContext = context.commandContext().on(key)
+        commandContext.microseconds = context.nextMicroseconds()
+        let result = command.apply(to: &value, of: key, commandContext, store)
+        guard chunks.isComplete, result.size <= ReadPath.maxFastPathValueSize else { return nil }
+        reply.record = record.projecting(result)
+        return reply.record == nil ? nil : reply
+    }
+}

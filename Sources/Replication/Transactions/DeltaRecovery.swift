@@ -1,0 +1,60 @@
+import GrepvineDistCore
+
+/// The search for the record that a delta of a commit record stands for
+/// (docs/design/atomic-commands.md).
+///
+/// A quorum had the base when it granted the intent, and each of its replicas keeps it until it
+/// stores the transaction's version or a higher one.
+struct DeltaRecovery {
+    enum Result: Equatable {
+        case wait
+        /// Writing this record to a quorum completes the transaction's write.
+        case write(Record)
+        /// The owners that may have the base have not replied.
+        case failed
+    }
+
+    /// The record to rebuild, without its value.
+    private let target: Record
+    private let delta: ValueDelta
+    private let owners: [NodeID]
+    private var outcomes: [NodeID: ReadCoordinator.Outcome] = [:]
+
+    init(_ target: Record, _ delta: ValueDelta, owners: [NodeID]) {
+        (self.target, self.delta, self.owners) = (target, delta, owners)
+    }
+
+    mutating func receive(_ outcome: ReadCoordinator.Outcome, from owner: NodeID) -> Result {
+        if case .value(let found) = outcome {
+            if found.version == target.version { return .write(found) }
+            var rebuilt = target
+            if let value = delta.applied(to: found) {
+                rebuilt.value = value
+                return .write(rebuilt)
+            }
+        }
+        outcomes[owner] = outcome
+        guard owners.allSatisfy({ outcomes[$0] != nil }) else { return .wait }
+        var (newest, replies, isBaseRemoved): (Record?, Int, Bool) = (nil, 0, false)
+        for outcome in owners.compactMap({ outcomes[$0] }) {
+            var record: Record?
+            switch outcome {
+            case .failed: continue
+            // The replica's copy of the base is damaged.
+            case .value(let found) where found.version == delta.baseVersion: continue
+            case .value(let found): record = found
+            case .tombstone(let version), .expired(let version):
+                record = .tombstone(target.key, version)
+                if version == delta.baseVersion { isBaseRemoved = true }
+            case .evicted(let version): if version >= delta.baseVersion { isBaseRemoved = true }
+            case .absent: break
+            }
+            replies += 1
+            if let record, record.version >= newest?.version ?? target.version { newest = record }
+        }
+        if let newest { return .write(newest) }
+        // The base has expired or was evicted, and the new value shares its fate.
+        let isGone = replies == owners.count || isBaseRemoved && 2 * replies > owners.count
+        return isGone ? .write(.tombstone(target.key, target.version)) : .failed
+    }
+}
