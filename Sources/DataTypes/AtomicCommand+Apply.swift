@@ -63,7 +63,7 @@ extension AtomicCommand {
         systemCommands + computeCommands + [
             .hidden(batchName, traits: .editsInPlace, batchHandler),
             .hidden(CollectionUpload.commandName, uploadHandler),
-            trimmedEntryRemoval, blockingAttempt,
+            trimmedEntryRemoval, blockingAttempt, putBack,
         ]
 
     /// Whether the command can modify the value. A write command may still turn out to change
@@ -162,7 +162,7 @@ extension AtomicCommand {
             if let change = mutation?.change {
                 return change == .delete || change == .expire ? .never : .possible
             }
-            let traits = definition?.traits ?? []
+            let traits = (attempted ?? definition)?.traits ?? []
             if isNoOp || traits.contains(.removes) || !mayWrite { return .never }
             return isScript || traits.contains(.mayRemove) ? .unknown : .possible
         }

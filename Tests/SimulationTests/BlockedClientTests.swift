@@ -74,6 +74,48 @@ struct BlockedClientTests {
         }
     }
 
+    @Test("an element that is put back does not undo a later change of its score")
+    func laterScore() throws {
+        let cluster = DistantCluster("abc")
+        let key = try cluster.tag { $0[0] == 0 }
+        let (producer, worker) = (try cluster.connect(to: 0), try cluster.connect(to: 1))
+        producer.call("ZADD \(key) 1 job")
+        worker.send(["BZPOPMIN \(key) 0"])
+        cluster.advance(.milliseconds(60))
+        worker.close()
+        #expect(producer.call("ZADD \(key) 500 job") == "1")
+        cluster.advance(.seconds(1))
+        #expect(producer.call("ZSCORE \(key) job") == "500")
+    }
+
+    @Test("a full cluster serves pops and takes elements back, but delivers to no group", .long)
+    func fullMemory() throws {
+        let cluster = DistantCluster("abc", maxMemory: 16 << 20)
+        let (client, value) = (try cluster.connect(to: 0), String(repeating: "v", count: 2000))
+        client.call(["XGROUP CREATE s g 0 MKSTREAM", "XADD s * f v"])
+        client.call((0..<3).map { "RPUSH q \($0)\(value)" })
+        var random = SeededGenerator(seed: 1)
+        var count = 0
+        for size in [20_000, 500, 10] {
+            var replies: [String] = []
+            while !replies.contains(where: { $0.hasPrefix("-OOM") }), count < 50_000 {
+                let commands = (count..<count + 100).map { number in
+                    let bytes = (0..<size).map { _ in UInt8.random(in: 33...125, using: &random) }
+                    return "SET k\(number) " + String(decoding: bytes, as: UTF8.self)
+                }
+                (replies, count) = (client.call(commands), count + 100)
+            }
+        }
+        #expect(client.call("RPUSH q x").hasPrefix("-OOM"))
+        #expect(client.call("XREADGROUP GROUP g c BLOCK 1 STREAMS s >").hasPrefix("-OOM"))
+        let worker = try cluster.connect(to: 1)
+        worker.send(["BLPOP q 0"])
+        cluster.advance(.milliseconds(60))
+        worker.close()
+        cluster.advance(.seconds(2))
+        #expect(client.call(["LLEN q", "BLPOP q 1"]) == ["3", "[q 0\(value)]"])
+    }
+
     @Test("an entry wakes every reader of a stream and one consumer of each group")
     func streams() throws {
         let cluster = DistantCluster("abc")

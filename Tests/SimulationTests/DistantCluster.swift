@@ -86,7 +86,10 @@ struct DistantCluster {
     let simulator: Simulator
 
     /// Starts one node for each letter, which names its zone.
-    init(_ zones: String, roundTrip: (Int, Int) -> Duration = { _, _ in roundTrip }) {
+    init(
+        _ zones: String, maxMemory: Int = 1 << 30,
+        roundTrip: (Int, Int) -> Duration = { _, _ in roundTrip }
+    ) {
         simulator = Simulator(.scripted(nodes: zones.count), options: SimulationOptions())
         simulator.areFaultsEnabled = false
         simulator.network.setRoundTrips(roundTrip)
@@ -94,6 +97,7 @@ struct DistantCluster {
             let defaults = NodeConfiguration()
             machine.configuration.zone = String(zone)
             machine.configuration.limits = defaults.limits
+            machine.configuration.limits.maxMemory = maxMemory
             machine.configuration.timeouts = defaults.timeouts
             machine.configuration.repair = defaults.repair
             simulator.start(machine.index)

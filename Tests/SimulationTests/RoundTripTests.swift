@@ -104,7 +104,7 @@ struct RoundTripTests {
     private static let hotKeys: [(commands: [String], rate: Int)] = [
         (["INCR n"], 7), (["BRPOP q 1"], 7), (["BRPOP high middle q 1"], 3),
         (["BLMOVE q @ RIGHT LEFT 1"], 3), (["MULTI", "HSET @ f v", "LPUSH e job", "EXEC"], 3),
-        (["SET s 1", "EXPIRE s 60", "GET s"], 2),
+        (["SET s 1", "EXPIRE s 60", "GET s"], 1),
     ]
 
     @Test(

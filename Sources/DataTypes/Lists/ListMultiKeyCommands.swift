@@ -52,8 +52,10 @@ extension TransactionContext {
         _ name: String, _ popCommand: String, _ group: String, _ summary: String,
         traits: CommandTraits = []
     ) -> CommandDefinition {
-        .multiKey(name, -3, (1, -2, 1), group, summary, blocking: .lastArgument, traits: traits) {
-            (transaction, arguments) throws(CommandFailure) in
+        .multiKey(
+            name, -3, (1, -2, 1), group, summary, blocking: .lastArgument,
+            traits: traits.union(.removes)
+        ) { (transaction, arguments) throws(CommandFailure) in
             for key in arguments.rest(1).dropLast() {
                 let reply = transaction.perform([Array(popCommand.utf8), key])
                 switch reply {

@@ -119,7 +119,7 @@ extension TransactionContext {
     ) -> CommandDefinition {
         .multiKey(
             name, -3 - position, (0, 0, 0), group, summary, movable: .afterNumKeys(position),
-            blocking: blocking
+            blocking: blocking, traits: .removes
         ) {
             (transaction, arguments) throws(CommandFailure) in
             let keys = try keys(arguments, countAt: position)

@@ -39,15 +39,19 @@ package struct EmptyResult {
 /// Blocking commands as atomic commands (docs/design/atomic-commands.md).
 extension AtomicCommand {
     private static let attemptName = "attempt"
+    private static let putBackName = "putback"
 
     /// Creates one run of a blocking command that names a single key. It never waits.
     package init(attempting command: [[UInt8]]) {
         self.init([Array(Self.attemptName.utf8)] + command)
     }
 
-    static let blockingAttempt = CommandDefinition.hidden(
-        attemptName, traits: [.removes, .editsInPlace]
-    ) {
+    /// The blocking command of an attempt; nil for any other command.
+    var attempted: CommandDefinition? {
+        name == Self.attemptName && arguments.count > 1 ? .named(arguments[1]) : nil
+    }
+
+    static let blockingAttempt = CommandDefinition.hidden(attemptName, traits: .editsInPlace) {
         (value, arguments, context) throws(CommandFailure) in
         guard CommandDefinition.named(try arguments[1])?.blocking ?? .never != .never else {
             throw .syntax
@@ -59,6 +63,16 @@ extension AtomicCommand {
         var result = EmptyResult()
         result.keys = [(Key(context.key), context.version ?? .zero, value != nil)]
         return result.reply
+    }
+
+    /// Runs the push that follows its name. It restores what has just been removed, so a full node
+    /// accepts it.
+    static let putBack = CommandDefinition.hidden(putBackName, traits: [.removes, .editsInPlace]) {
+        (value, arguments, context) throws(CommandFailure) in
+        var transaction = TransactionContext(sharing: value, context)
+        let reply = transaction.perform([try arguments[1], context.key] + arguments.rest(2))
+        value = transaction.entries[0].value
+        return reply
     }
 
     /// Returns the command that puts back what a blocking pop has taken, with its key. Nil for
@@ -76,8 +90,8 @@ extension AtomicCommand {
         let keys = TransactionContext.keyPositions(of: command)
         let side = definition.blocking == .firstArgument ? command[(keys.last ?? 0) + 1] : []
         let isLeft = definition.name == "blpop" || side.map { $0 | 0x20 } == Array("left".utf8)
-        let name = definition.group == "sortedset" ? "zadd" : isLeft ? "lpush" : "rpush"
-        return (Key(key), AtomicCommand([Array(name.utf8)] + taken))
+        let push = definition.group == "sortedset" ? ["zadd", "nx"] : [isLeft ? "lpush" : "rpush"]
+        return (Key(key), AtomicCommand(([putBackName] + push).map { Array($0.utf8) } + taken))
     }
 }
 

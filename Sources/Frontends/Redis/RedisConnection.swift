@@ -1125,8 +1125,9 @@ extension RedisConnection {
 extension RedisConnection {
     private static let multiNumber = RESPCommandSpec.number(of: "multi")
 
-    /// Whether transactions may be pipelined. Push messages could not keep their place among them.
-    var mayDefer: Bool { state.tracking == nil && !state.isSubscribed }
+    /// Whether transactions may be pipelined. Push messages and the lines of MONITOR could not keep
+    /// their place among them.
+    var mayDefer: Bool { state.tracking == nil && !state.isSubscribed && !commandStats.isMonitored }
 
     /// Whether a command can be executed before the deferred ones have finished. One that changes
     /// or reports the state of the connection cannot.

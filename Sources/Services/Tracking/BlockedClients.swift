@@ -22,6 +22,9 @@ package struct BlockedClients {
         /// The reply in place of waiting any longer, after CLIENT UNBLOCK.
         var interruption: CommandReply?
         var isGone = false
+        /// The command that returns what an attempt has taken after the client has gone, and the
+        /// time until which it is repeated.
+        var undo: (key: Key, command: AtomicCommand, deadline: Instant)?
     }
 
     /// The clients of one key that compete for the same data, in order of arrival. If one of them
@@ -54,6 +57,8 @@ package struct BlockedClients {
     private var keys: [Key: AwaitedKey] = [:]
     /// The keys of which a line may be due.
     private var dueKeys: Set<Key> = []
+    /// The clients whose `undo` the next tick repeats.
+    private var failedUndos: [RequestID] = []
     private var nextDue = Instant.distantFuture
     private var nextTimeout = Instant.distantFuture
 
@@ -62,6 +67,7 @@ package struct BlockedClients {
     /// The longest interval at which a key is polled while its notices are missing or fruitless.
     private static let maxPollInterval = Duration.milliseconds(100)
     private static let maxWindow = 256
+    private static let maxUndoTime = Duration.seconds(60)
 
     package init() {}
 
@@ -92,6 +98,9 @@ package struct BlockedClients {
         guard let transaction = clients[request]?.transaction else { return }
         clients[request]?.isAttempting = true
         context.replies.attempts.insert(request)
+        if let (key, undo, _) = clients[request]?.undo {
+            return context.execute(undo, on: key, for: .client(request))
+        }
         let keys = transaction.keys
         guard keys.count == 1, case .command(let command) = transaction.body,
             TransactionContext.keyPositions(of: command).count == 1,
@@ -107,6 +116,7 @@ package struct BlockedClients {
         _ context: inout NodeContext
     ) {
         guard let client = clients[request] else { return }
+        guard client.undo == nil else { return finishUndo(request, response, &tracker, &context) }
         var result: EmptyResult?
         if case .atomic(let reply, _) = response { result = EmptyResult(reply) }
         clients[request]?.isAttempting = false
@@ -117,8 +127,12 @@ package struct BlockedClients {
             finishAttempt(in: client.line, of: key, isSettled: isSettled, context)
         }
         guard let result else {
-            if client.isGone { putBack(response, takenBy: client, &context) }
-            return finish(request, response, &tracker, &context)
+            guard client.isGone, case .atomic(let reply, _) = response,
+                case .command(let command) = client.transaction.body,
+                let (key, undo) = AtomicCommand.undoing(command, reply: reply)
+            else { return finish(request, response, &tracker, &context) }
+            clients[request]?.undo = (key, undo, context.now.instant + Self.maxUndoTime)
+            return attempt(request, &context)
         }
         clients[request]?.transaction.rewrite(result.command)
         let isOver = client.deadline <= context.now.instant || client.isGone
@@ -144,14 +158,19 @@ package struct BlockedClients {
         schedule(lineAt: index, of: key, at: isSettled ? .distantFuture : context.now.instant)
     }
 
-    /// Returns an element to its key, because its client has left while it was being taken.
-    private func putBack(_ response: Response, takenBy client: Client, _ context: inout NodeContext)
-    {
-        guard case .atomic(let reply, _) = response,
-            case .command(let command) = client.transaction.body,
-            let (key, undo) = AtomicCommand.undoing(command, reply: reply)
-        else { return }
-        context.execute(undo, on: key)
+    /// Repeats the return of an element if it has certainly failed. Otherwise it could be doubled.
+    private mutating func finishUndo(
+        _ request: RequestID, _ response: Response, _ tracker: inout KeyTracker,
+        _ context: inout NodeContext
+    ) {
+        if case .failure(let failure) = response {
+            if failure.isDefinite, clients[request]?.undo?.deadline ?? .start > context.now.instant
+            {
+                return failedUndos.append(request)
+            }
+            context.warn("element-not-returned", ["reason": .text(failure.code.rawValue)])
+        }
+        finish(request, .atomic(.null, .zero), &tracker, &context)
     }
 
     private mutating func finish(
@@ -304,11 +323,12 @@ package struct BlockedClients {
         return true
     }
 
-    /// Sends blocked Redis Cluster clients to the masters of their keys once this node has left the
-    /// cluster, because it is about to shut down. Called every 100 ms.
+    /// Repeats the failed returns of elements. Once this node has left the cluster and is about to
+    /// shut down, also sends Redis Cluster clients to the masters of their keys. Runs every 100 ms.
     package mutating func tick(
         _ tracker: inout KeyTracker, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
+        while let request = failedUndos.popLast() { attempt(request, &context) }
         guard !keys.isEmpty, context.configuration.respMode == .cluster,
             context.topology?.position(of: context.id) == nil
         else { return }

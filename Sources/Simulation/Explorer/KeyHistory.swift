@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// The calls of a run. They must be strictly serializable: some order of them that respects real
 /// time gives the same replies on one server. The search is that of Wing and Gong (1993), with
 /// Lowe's cache of visited states.
@@ -26,26 +28,58 @@ struct KeyHistory {
 
     var isSerializable: Bool {
         var visited: Set<State> = []
-        return search(from: State(isApplied: calls.map { _ in false }), &visited)
+        return search(from: State(isApplied: calls.map { _ in false }), sightings, &visited)
     }
 
-    private func search(from state: State, _ visited: inout Set<State>) -> Bool {
+    /// For each call, the values in replies that contain its letter. Nil if the call's outcome is
+    /// known, or another call has the same letter.
+    private var sightings: [[[UInt8]]?] {
+        let values = calls.flatMap { ($0.reply?.values ?? []) + [$0.watched?.letters ?? []] }
+        let letters = calls.filter { $0.operation.kind != .get }
+            .map { KeyOperation.letter($0.number)[0] }
+        return calls.map { call in
+            let letter = KeyOperation.letter(call.number)[0]
+            // The reply of a pop names its key.
+            guard !call.isCertain, letters.count(where: { $0 == letter }) == 1,
+                !KeyOperation.keys.contains(Key([letter]))
+            else { return nil }
+            return values.filter { $0.contains(letter) }
+        }
+    }
+
+    /// Appends with unknown outcomes would multiply the states by the number of their orders. Those
+    /// that nobody has seen are interchangeable, and the others must produce what was seen.
+    private func search(from state: State, _ sightings: [[[UInt8]]?], _ visited: inout Set<State>)
+        -> Bool
+    {
         let remaining = calls.indices.filter { !state.isApplied[$0] }
         guard let firstEnd = remaining.lazy.map({ calls[$0] }).filter(\.isCertain).map(\.end).min()
         else { return true }
         guard visited.insert(state).inserted else { return false }
+        var unseen: Set<KeyOperation> = []
         for index in remaining where calls[index].start <= firstEnd {
             let call = calls[index]
             guard isNext(call, in: state) else { continue }
+            let (kind, key) = (call.operation.kind, call.operation.key)
+            if sightings[index] == [], [.append, .set, .delete].contains(kind),
+                !unseen.insert(KeyOperation(kind: kind, key: key, node: 0)).inserted
+            {
+                continue
+            }
             for endsEarly in call.operation.kind == .pipeline ? [false, true] : [false] {
                 var next = state
                 let reply = call.operation.apply(
                     call.number, watched: call.watched, endsEarly: endsEarly, to: &next.values)
                 guard reply != nil, call.reply == nil || call.reply == reply else { continue }
+                if kind == .append, let seen = sightings[index]?.first,
+                    !seen.starts(with: next.values[key].letters)
+                {
+                    continue
+                }
                 next.isApplied[index] = true
-                if search(from: next, &visited) { return true }
+                if search(from: next, sightings, &visited) { return true }
                 // A read that fits now gains nothing from coming later.
-                if call.operation.kind == .get { return false }
+                if kind == .get { return false }
             }
         }
         return false
@@ -58,5 +92,18 @@ struct KeyHistory {
                 other.session == call.session && other.number < call.number && other.reply != nil
                     && !isApplied
             }
+    }
+}
+
+extension ModelReply {
+    /// The strings and lists that the reply shows.
+    fileprivate var values: [[UInt8]] {
+        switch self {
+        case .value(let value): [value.letters]
+        case .redis(.bytes(let bytes)): [bytes]
+        case .redis(.array(let replies)):
+            replies.flatMap { Self.redis($0).values }
+        default: []
+        }
     }
 }
