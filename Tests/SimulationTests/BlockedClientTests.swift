@@ -106,7 +106,7 @@ struct BlockedClientTests {
                 (replies, count) = (client.call(commands), count + 100)
             }
         }
-        #expect(client.call("RPUSH q x").hasPrefix("-OOM"))
+        #expect(client.call("RPUSH other \(value)").hasPrefix("-OOM"))
         #expect(client.call("XREADGROUP GROUP g c BLOCK 1 STREAMS s >").hasPrefix("-OOM"))
         let worker = try cluster.connect(to: 1)
         worker.send(["BLPOP q 0"])

@@ -21,14 +21,21 @@ struct KeyHistory {
 
     private struct State: Hashable {
         var isApplied: [Bool]
+        /// How many more calls with an unknown outcome may be applied.
+        var allowance: Int
         var values = [ModelValue(), ModelValue()]
     }
 
     var calls: [Call] = []
 
+    /// Few of the calls with unknown outcomes have taken effect, so the search allows ever more.
     var isSerializable: Bool {
-        var visited: Set<State> = []
-        return search(from: State(isApplied: calls.map { _ in false }), sightings, &visited)
+        let (sightings, isApplied) = (sightings, calls.map { _ in false })
+        return (0...calls.count { !$0.isCertain }).contains { allowance in
+            var visited: Set<State> = []
+            let start = State(isApplied: isApplied, allowance: allowance)
+            return search(from: start, sightings, &visited)
+        }
     }
 
     /// For each call, the values in replies that contain its letter. Nil if the call's outcome is
@@ -59,7 +66,7 @@ struct KeyHistory {
         var unseen: Set<KeyOperation> = []
         for index in remaining where calls[index].start <= firstEnd {
             let call = calls[index]
-            guard isNext(call, in: state) else { continue }
+            guard call.isCertain || state.allowance > 0, isNext(call, in: state) else { continue }
             let (kind, key) = (call.operation.kind, call.operation.key)
             if sightings[index] == [], [.append, .set, .delete].contains(kind),
                 !unseen.insert(KeyOperation(kind: kind, key: key, node: 0)).inserted
@@ -77,6 +84,7 @@ struct KeyHistory {
                     continue
                 }
                 next.isApplied[index] = true
+                if !call.isCertain { next.allowance -= 1 }
                 if search(from: next, sightings, &visited) { return true }
                 // A read that fits now gains nothing from coming later.
                 if kind == .get { return false }
