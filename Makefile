@@ -47,7 +47,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 .DEFAULT_GOAL := help
 .PHONY: help deps build release install release-all test thorough-test lint format sim model fuzz \
 	check demo dist system-test docs bench dashboard grep-parity portable-test race-build \
-	release-check dist-binary clean
+	release-check dist-binary macos-check clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
@@ -91,6 +91,9 @@ thorough-test: build release-all ## run all tests, also the long ones, in the op
 
 portable-test: build ## run the client's tests on poll and a pipe, compiled as strict POSIX
 	@Tests/Tools/portable-test.sh $(DEBUG_PRODUCTS)
+
+macos-check: deps ## compile the client's C against the macOS headers, which it installs from PyPI
+	@Tests/Tools/macos-check.sh
 
 docs: deps ## build the Swift documentation with DocC into .build/documentation
 	@Scripts/build.sh "the libraries" $(DEBUG_FLAGS) --target GrepvineTesting

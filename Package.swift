@@ -86,8 +86,8 @@ let nodeModules = engine + ["GrepvineFrontends", "GrepvineHTTP"]
 
 let package = Package(
     name: "grepvine",
-    // Only `GrepvineClient` is meant for macOS. It uses `Array.span`, which needs macOS 26.
-    platforms: [.macOS(.v26)],
+    // Only `GrepvineClient` is meant for macOS. Its modules must not use `Array.span` (macOS 26).
+    platforms: [.macOS(.v15)],
     products: [
         .library(name: "GrepvineClient", targets: ["GrepvineClient"]),
         .library(name: "GrepvineNode", targets: ["GrepvineServer"]),

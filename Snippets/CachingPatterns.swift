@@ -1,5 +1,5 @@
-// Cache-aside with get-or-compute: one computation for all callers, background refreshes, and
-// cached "not found" results.
+// Cache-aside with get-or-compute: one computation for all callers, background refreshes, cached
+// "not found" results, batches and tags.
 
 import GrepvineClient
 
@@ -13,6 +13,9 @@ actor Database {
     private var products = [7: Product(name: "Lamp", price: 40)]
 
     func product(_ id: Int) throws -> Product? { products[id] }
+    func products(_ ids: [String]) throws -> [String: Product] {
+        ids.reduce(into: [:]) { $0[$1] = Int($1).flatMap { products[$0] } }
+    }
     func bestsellers() throws -> [Product] { Array(products.values) }
     func save(_ product: Product, as id: Int) throws { products[id] = product }
 }
@@ -49,4 +52,26 @@ try await withClient(configuration) { client in
         try await database.product(id)
     }
     print(product?.name ?? "no such product")
+
+    let products = client.namespace("product", of: Product.self)
+    let page = try await products.getOrCompute(["7", "8", "9"]) { missing in
+        try await database.products(missing)
+    }
+    print(page["7"]?.name ?? "no such product")
+
+    let offers = try await client.getOrCompute("offers", as: [Product].self, tags: ["prices"]) {
+        try await database.bestsellers()
+    }
+    print(offers)
+
+    try await database.save(Product(name: "Lamp", price: 30), as: id)
+    try await client.invalidate(tag: "prices")
+
+    for try await (id, product) in products.values(matching: GrepQuery("Lamp")) {
+        print(id, product.price)
+    }
+
+    let count = try await products.delete(matching: GrepQuery("Lamp"))
+    print("deleted \(count) products")
+    try await client.delete(withPrefix: "sessions:")
 }

@@ -16,6 +16,7 @@ from support import comparison, delayed_link
 
 KEYS = 100_000
 DELAY = 0.001
+TESTS = ["get", "set", "incr"]
 # The fraction by which the direct p95 must be below the proxied one, for one call and for more.
 PROXY_GOALS = {"loopback": (0.15, 0.25), "delayed": (0.40, 0.40)}
 # The multiple of a single node's p95 below which the direct p95 must stay.
@@ -79,9 +80,11 @@ def columns(link, test, calls, p95):
         verdicts.append(is_met)
         return f"{goal} {'met' if is_met else 'MISSED'}"
 
-    verdicts, direct, goal = [], p95["new", "direct"], PROXY_GOALS[link][calls > 1]
+    # An atomic command saves one round trip of four.
+    goal = PROXY_GOALS["loopback" if test == "incr" else link][calls > 1]
+    verdicts, direct = [], p95["new", "direct"]
     cells = compared("new") + [verdict(f"{-goal:.0%}", direct <= p95["new", "proxy"] * (1 - goal))]
-    if single := p95.get(("new", "single")):
+    if test in SINGLE_NODE_GOALS and (single := p95.get(("new", "single"))):
         limit = SINGLE_NODE_GOALS[test]
         cells += [f"{single:,.0f}", f"{direct / single:.2f}",
                   verdict(f"<{limit}", direct < single * limit)]
@@ -117,7 +120,7 @@ def main(options, stack, _):
 if __name__ == "__main__":
     parser = comparison.argument_parser(
         __doc__, has_old=True, nodes=3, rounds=3, calls=[1, 4, 16, 50, 200])
-    parser.add_argument("--tests", nargs="+", choices=["get", "set"], default=["get", "set"])
+    parser.add_argument("--tests", nargs="+", choices=TESTS, default=TESTS)
     parser.add_argument("--links", nargs="+", choices=list(PROXY_GOALS), default=list(PROXY_GOALS))
     comparison.enter_network_namespace()
     comparison.run(parser.parse_args(), main)

@@ -1,5 +1,6 @@
 public import GrepvineDistCore
 import GrepvineTransport
+import Synchronization
 
 /// Atomic read-modify-write commands on one key. Each needs a majority of the key's owners.
 extension Client {
@@ -16,8 +17,8 @@ extension Client {
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
     /// - Returns: The value after the increment.
     /// - Throws: `badRequest` if the value is not a 64-bit integer or the result would overflow, or
-    ///   if `ttl` is out of range. If a failure's `isDefinite` is false, the increment may have
-    ///   been applied, and a retry may apply it twice.
+    ///   if `ttl` is out of range, and `wrongType` for a collection. If a failure's `isDefinite` is
+    ///   false, the increment may have been applied, and a retry may apply it twice.
     @discardableResult
     public func increment(
         _ key: some GrepvineKeyConvertible, by amount: Int64 = 1,
@@ -62,55 +63,63 @@ extension Client {
     /// system that `body` writes to, so that the system can reject writes with an older token.
     ///
     /// - Parameters:
-    ///   - name: The key that stores the lease.
+    ///   - name: The name of the lease. It needs the permissions of a key with that name, but is
+    ///     independent of that key's value, and is never evicted.
     ///   - ttl: How long the lease lasts without renewal, for example after its holder crashes.
-    ///     Must be positive.
+    ///     Must be positive, and counts as at most a day.
     ///   - acquireTimeout: How long to wait while another client holds the lease.
     ///   - body: The work to do while holding the lease.
     /// - Returns: The result of `body`.
     /// - Throws: The error thrown by `body`, `CancellationError`, or a `GrepvineFailure`:
-    ///   `conflict` if the lease was not acquired in time or was lost, `badRequest` if the key
-    ///   holds a value without an expiry, or the failure of a request to acquire or renew it.
+    ///   `conflict` if the lease was not acquired in time or was lost before its release, or the
+    ///   failure of a request to acquire or renew it.
     public func withLease<Value: Sendable>(
         _ name: some GrepvineKeyConvertible, ttl: Duration = .seconds(30),
         acquireTimeout: Duration = .seconds(60),
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
     ) async throws -> Value {
-        let ttl = ttl.clamped
+        let ttl = min(ttl.clamped, ComputeCommand.maxLockTTL)
         guard ttl > .zero else {
             throw Failure(
                 .badRequest, "the time to live is \(ttl), it must be positive; nothing was sent")
         }
-        let holder = Self.holderPrefix + String(UInt128.random(in: 0 ... .max), radix: 16)
+        let holder = UInt64.random(in: 0 ... .max)
         let (lease, start) = try await observe(.acquireLease) {
             try await acquire(
                 name.grepvineKey, holder, ttl, until: SystemClock.instant() + acquireTimeout)
         }
-        let result: Result<Value, any Error>
+        let result: Result<(value: Value, validUntil: Instant), any Error>
         do {
             result = .success(try await runWhileRenewing(lease, holder, ttl, from: start, body))
         } catch {
             result = .failure(error)
         }
-        await release(lease.name, holder)
-        return try result.get()
+        let end = SystemClock.instant()
+        let wasHeld = await release(lease.name, holder)
+        let (value, validUntil) = try result.get()
+        guard wasHeld ?? (end < validUntil) else {
+            throw Failure(.conflict, "lease \(lease.name) was lost before its release")
+        }
+        return value
     }
 
     /// Runs `body` while renewing the lease, and cancels `body` before the lease ends. The TTL is
     /// counted from when a request was sent, because the cluster cannot have applied it earlier.
     private func runWhileRenewing<Value: Sendable>(
-        _ lease: GrepvineLease, _ holder: String, _ ttl: Duration, from start: Instant,
+        _ lease: GrepvineLease, _ holder: UInt64, _ ttl: Duration, from start: Instant,
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
-    ) async throws -> Value {
+    ) async throws -> (value: Value, validUntil: Instant) {
         try Task.checkCancellation()
-        let milliseconds = "\(max(1, ttl.wholeMilliseconds))"
-        let renewal = AtomicCommand("set", holder, "IFEQ", holder, "PX", milliseconds)
+        let renewal = AtomicCommand(lock: .renew(holder: holder, ttl: max(ttl, .milliseconds(1))))
         guard SystemClock.instant() < start + Self.usablePart(of: ttl) else {
             throw Failure(.conflict, "acquiring lease \(lease.name) took too long for TTL \(ttl)")
         }
+        let renewedAt = Mutex(start)
         // The task is unstructured, because `body` may go on working after a cancellation.
         let renewer = Task<Value, any Error> {
-            try await keepRenewing(lease.name, with: renewal, ttl, from: start)
+            try await keepRenewing(lease.name, with: renewal, ttl, from: start) { time in
+                renewedAt.withLock { $0 = time }
+            }
         }
         return try await withThrowingTaskGroup(of: Value.self) { group in
             group.addTask { try await body(lease) }
@@ -120,12 +129,9 @@ extension Client {
                 group.cancelAll()
             }
             guard let value = try await group.next() else { throw Failure.unexpectedResponse }
-            return value
+            return (value, renewedAt.withLock { $0 } + ttl)
         }
     }
-
-    /// The beginning of the value of a lease's key.
-    private static let holderPrefix = "lease:"
 
     private static func usablePart(of ttl: Duration) -> Duration {
         Duration.milliseconds(max(1, ttl.wholeMilliseconds)) * 4 / 5
@@ -133,9 +139,12 @@ extension Client {
 
     /// Renews a lease every third of `ttl`, until the task is cancelled or the lease is lost.
     ///
-    /// - Parameter command: The renewal, which replies OK if the lease was still held.
+    /// - Parameters:
+    ///   - command: The renewal, which replies OK if the lease was still held.
+    ///   - renewed: Receives the time at which each successful renewal was sent.
     func keepRenewing(
-        _ name: Key, with command: AtomicCommand, _ ttl: Duration, from start: Instant
+        _ name: Key, with command: AtomicCommand, _ ttl: Duration, from start: Instant,
+        renewed: (Instant) -> Void = { _ in }
     ) async throws -> Never {
         var start = start
         while true {
@@ -143,46 +152,37 @@ extension Client {
             start = try await observe(.renewLease) {
                 try await renew(name, command, ttl, until: start + Self.usablePart(of: ttl))
             }
+            renewed(start)
         }
     }
 
     /// Acquires the lease and returns it with the time at which the successful request was sent.
     private func acquire(
-        _ name: Key, _ holder: String, _ ttl: Duration, until deadline: Instant
+        _ name: Key, _ holder: UInt64, _ ttl: Duration, until deadline: Instant
     ) async throws -> (GrepvineLease, Instant) {
-        let command = AtomicCommand("set", holder, "NX", "PX", "\(max(1, ttl.wholeMilliseconds))")
+        let command = AtomicCommand(
+            lock: .acquire(holder: holder, ttl: max(ttl, .milliseconds(1)), replacing: nil))
         var backoff = Backoff(from: .milliseconds(10), to: .milliseconds(500))
-        var refusal: Failure?
         while true {
             try Task.checkCancellation()
             let start = SystemClock.instant()
             do {
                 // Cancellation must not abandon the request, or the release could overtake it.
                 let attempt = Task { try await execute(command, on: name, nil) }
-                let (reply, version) = try await attempt.value
-                if reply == .ok { return (GrepvineLease(name: name, token: version), start) }
+                if case .status(let text) = try await attempt.value.reply, let token = Version(text)
+                {
+                    return (GrepvineLease(name: name, token: token), start)
+                }
             } catch let failure as Failure where !failure.isDefinite {
                 await release(name, holder)
                 throw failure
             }
-            let failure = if let refusal { refusal } else { await self.refusal(ofLease: name) }
             let delay = backoff.next().jittered(by: 0.25)
-            guard failure.isRetryable, SystemClock.instant() + delay < deadline else {
-                throw failure
+            guard SystemClock.instant() + delay < deadline else {
+                throw Failure(.conflict, "lease \(name) is held by another client")
             }
-            refusal = failure
             try await Task.sleep(for: delay)
         }
-    }
-
-    /// Explains why a lease was refused. Another value with an expiry may be a Redis client's lock.
-    private func refusal(ofLease name: Key) async -> Failure {
-        guard let entry = try? await get(name, consistency: .quorum),
-            !entry.value.starts(with: Self.holderPrefix.utf8)
-        else { return Failure(.conflict, "lease \(name) is held by another client") }
-        return Failure(
-            entry.expiry == nil ? .badRequest : .conflict,
-            "the key \(name) holds a value that is not a lease; nothing was written")
     }
 
     /// Renews the lease, retrying until `deadline`. Returns when the successful request was sent.
@@ -208,14 +208,18 @@ extension Client {
 
     /// Releases the lease from an unstructured task, which runs even if this one was cancelled.
     /// A second attempt can use another node if the first one fails.
-    private func release(_ name: Key, _ holder: String) async {
-        let command = AtomicCommand("delifeq", holder)
-        _ = try? await observe(.releaseLease) {
-            try await Task {
+    ///
+    /// - Returns: Whether the lease was still held; nil if that is unknown.
+    @discardableResult
+    private func release(_ name: Key, _ holder: UInt64) async -> Bool? {
+        let command = AtomicCommand(lock: .release(holder: holder, nil))
+        return try? await observe(.releaseLease) {
+            try await Task<Bool?, any Error> {
                 do {
-                    return try await execute(command, on: name, nil)
+                    return try await execute(command, on: name, nil).reply == .ok
                 } catch let failure as Failure where failure.isTransient {
-                    return try await execute(command, on: name, nil)
+                    let wasHeld = try await execute(command, on: name, nil).reply == .ok
+                    return wasHeld || failure.isDefinite ? wasHeld : nil
                 }
             }.value
         }
@@ -231,14 +235,14 @@ extension Client {
             .outcome(of: command, on: key), to: .owner(Partition(of: key)), timeout: timeout)
         typedCall.call.isReadOnlyCommand = isReadOnly
         let outcome = try await perform(typedCall)
-        if case .error(let text, _) = outcome.reply { throw Failure(.badRequest, text) }
+        if case .error(let text, let code) = outcome.reply { throw Failure(reply: text, code) }
         return outcome
     }
 }
 
 /// A distributed lock with a TTL, held for the duration of `GrepvineClient.withLease`.
 public struct GrepvineLease: Hashable, Sendable {
-    /// The key that stores the lease.
+    /// The name of the lease.
     public let name: GrepvineKey
     /// The fencing token, which is greater than that of every earlier lease with this name.
     public let token: GrepvineVersion

@@ -85,8 +85,8 @@ extension Client {
     ///     value, or nil to delete the key.
     /// - Returns: The version of the new value or of the deletion.
     /// - Throws: The error thrown by `transform`, or a `GrepvineFailure`: `conflict` if every
-    ///   attempt lost to a concurrent write. If a failure's `isDefinite` is false, the update may
-    ///   have been applied.
+    ///   attempt lost to a concurrent write, or `wrongType` if the key holds a collection. If a
+    ///   failure's `isDefinite` is false, the update may have been applied.
     @discardableResult
     public func update(
         _ key: some GrepvineKeyConvertible, contentType: GrepvineContentType? = nil,
@@ -101,6 +101,9 @@ extension Client {
             for attempt in 0..<maxAttempts {
                 if attempt > 0 { try await backOff(attempt) }
                 let entry = try await get(key, consistency: .quorum, timeout: timeout)
+                if entry?.contentType.isCollection == true {
+                    throw Failure.collection(at: key.grepvineKey)
+                }
                 let type = contentType == entry?.contentType ? nil : contentType
                 let value = try await within(nil) { try transform(entry) }
                 let command =
@@ -172,6 +175,6 @@ extension CommandReply {
             throw .unexpectedResponse.indefinite
         }
         guard case .error(let text, let code) = last else { return last }
-        throw Failure(code == .tooLarge ? .tooLarge : .badRequest, text)
+        throw Failure(reply: text, code)
     }
 }

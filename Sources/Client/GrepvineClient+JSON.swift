@@ -16,8 +16,8 @@ extension Client {
     ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
     /// - Returns: The decoded value, or nil if the key does not exist or has expired.
-    /// - Throws: `badValue` if the value cannot be decoded as `type`, or any failure of
-    ///   `get(_:consistency:atLeast:timeout:)`.
+    /// - Throws: `badValue` if the value cannot be decoded as `type`, `wrongType` if it is a
+    ///   collection, or any failure of `get(_:consistency:atLeast:timeout:)`.
     public func get<Value: Decodable>(
         _ key: some GrepvineKeyConvertible, as type: Value.Type,
         consistency: GrepvineConsistency? = nil,
@@ -37,7 +37,7 @@ extension Client {
         guard let entry = try await get(key, consistency: consistency, timeout: timeout)
         else { return nil }
         return GrepvineDecodedEntry(
-            value: try decodeJSON(entry.value, of: key, as: type), version: entry.version,
+            value: try decodeJSON(entry, of: key, as: type), version: entry.version,
             expiry: entry.expiry)
     }
 
@@ -127,7 +127,7 @@ extension Client {
             key, contentType: .json, expiration: expiration, maxAttempts: maxAttempts,
             timeout: timeout
         ) { entry in
-            let old = try entry.map { try decodeJSON($0.value, of: key, as: type) }
+            let old = try entry.map { try decodeJSON($0, of: key, as: type) }
             return try transform(old).map { try encodeJSON($0) }
         }
     }
@@ -145,8 +145,15 @@ extension Client {
     {
         Dictionary(
             uniqueKeysWithValues: try entries.map { key, entry in
-                (key, try decodeJSON(entry.value, of: key, as: type))
+                (key, try decodeJSON(entry, of: key, as: type))
             })
+    }
+
+    func decodeJSON<Value: Decodable>(_ entry: Entry, of key: Key, as type: Value.Type)
+        throws(Failure) -> Value
+    {
+        guard !entry.contentType.isCollection else { throw .collection(at: key) }
+        return try decodeJSON(entry.value, of: key, as: type)
     }
 
     func decodeJSON<Value: Decodable>(

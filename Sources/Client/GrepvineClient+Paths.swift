@@ -13,8 +13,8 @@ extension Client {
     ///   - type: The type to decode each value as.
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
     /// - Returns: The selected values, which may be none, or nil if the key does not exist.
-    /// - Throws: `badRequest` if the path is invalid, the value is not JSON or a limit is exceeded,
-    ///   or `badValue` if a selected value cannot be decoded.
+    /// - Throws: `badRequest` if the path is invalid, `wrongType` if the value is not JSON,
+    ///   `tooLarge` if a limit is exceeded, or `badValue` if a selected value cannot be decoded.
     public func get<Value: Decodable>(
         _ key: some GrepvineKeyConvertible, path: String, as type: Value.Type,
         timeout: Duration? = nil
@@ -34,7 +34,8 @@ extension Client {
     ///
     /// - Returns: The version of the document, for `GrepvineSession.record(_:of:)`.
     /// - Throws: `badValue` if the value cannot be encoded. `badRequest` if the path is invalid or
-    ///   has no parent, the stored value is not JSON, or the result violates a schema or a limit.
+    ///   has no parent, or the result violates a schema. `wrongType` if the stored value is not
+    ///   JSON, and `tooLarge` if the result exceeds a limit.
     ///   If a failure's `isDefinite` is false, the change may have been applied.
     @discardableResult
     public func set(

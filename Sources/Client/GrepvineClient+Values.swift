@@ -17,7 +17,7 @@ extension Client {
     ///     versions automatically.
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
     /// - Returns: The value with its version and expiry, or nil if the key does not exist or has
-    ///   expired.
+    ///   expired. If `contentType.isCollection`, the bytes have an internal format, for backups.
     /// - Throws: A `GrepvineFailure`. Common codes are `unavailable` (too few owners are up for the
     ///   consistency level), `unreachable` (no node can be reached), `stale` (no responding owner
     ///   has version `atLeast`), `timedOut` and `overloaded`. An empty key fails with `badRequest`,
@@ -263,6 +263,8 @@ public enum GrepvineTimeToLive: Hashable, Sendable {
 }
 
 extension Entry {
-    /// The value decoded as UTF-8, or nil if it is not valid UTF-8.
-    public var text: String? { String(validating: value, as: UTF8.self) }
+    /// The value decoded as UTF-8, or nil if it is not valid UTF-8 or is a collection.
+    public var text: String? {
+        contentType.isCollection ? nil : String(validating: value, as: UTF8.self)
+    }
 }

@@ -68,6 +68,9 @@ public struct GrepvineClientConfiguration: Sendable {
     /// Whether `getOrCompute` runs its closure and returns the result when the cluster is
     /// unreachable, has no quorum or is full. If false, the call throws. Defaults to true.
     public var computesDuringOutage = true
+    /// The beginning of the keys in which tags keep their state. All clients that share tags must
+    /// agree on it, and be allowed to read and write these keys. Defaults to `grepvine:tag:`.
+    public var tagKeyPrefix = "grepvine:tag:"
     /// The time limit for one connection attempt, including the handshake. Must be positive;
     /// defaults to 2 seconds.
     public var connectTimeout = Duration.seconds(2)

@@ -51,6 +51,19 @@ extension Failure {
         do { return try await calls() } catch { throw Failure(callError: error) }
     }
 
+    /// Converts the error reply of a command.
+    init(reply text: String, _ code: CommandReply.ErrorCode) {
+        switch code {
+        case .wrongType: self.init(.wrongType, text)
+        case .tooLarge: self.init(.tooLarge, text)
+        default: self.init(.badRequest, text)
+        }
+    }
+
+    static func collection(at key: Key) -> Failure {
+        Failure(.wrongType, "the key \(key) holds a collection instead of a string")
+    }
+
     static let taskCancelled = Failure(.cancelled, "the task was cancelled")
     static let neverStarted = Failure(
         .notRunning, "the client is not running; call start() or run(), or use withClient")

@@ -132,12 +132,38 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
         withPrefix idPrefix: String = "", consistency: GrepQuery.Consistency = .quorum,
         timeout: Duration? = nil
     ) -> some AsyncSequence<String, any Error> & Sendable {
-        KeyStream(client, key(for: idPrefix), consistency, timeout) { key throws(Failure) in
-            guard let id = id(of: key) else {
-                throw Failure(.badValue, "the ID of key \(key) is not valid UTF-8")
-            }
-            return id
+        let query = GrepQuery.listingKeys(withPrefix: key(for: idPrefix).bytes)
+        return KeyStream(client, query, consistency, timeout) { key throws(Failure) in
+            try requiredID(of: key)
         }
+    }
+
+    private func requiredID(of key: Key) throws(Failure) -> String {
+        guard let id = id(of: key) else {
+            throw Failure(.badValue, "the ID of key \(key) is not valid UTF-8")
+        }
+        return id
+    }
+
+    /// Returns the IDs and values of the documents that match a query, as `grep` finds them.
+    public func values(matching query: GrepQuery)
+        -> some AsyncSequence<(id: String, value: Value), any Error> & Sendable
+    {
+        ValueStream(client, confined(query)) { (key, value: Value) throws(Failure) in
+            (id: try requiredID(of: key), value: value)
+        }
+    }
+
+    /// Deletes the documents that match a query, as `grep` finds them, and returns their number.
+    @discardableResult
+    public func delete(matching query: GrepQuery) async throws -> Int {
+        try await client.delete(matching: confined(query))
+    }
+
+    /// Deletes the values whose IDs begin with `idPrefix`, and returns their number.
+    @discardableResult
+    public func delete(withPrefix idPrefix: String) async throws -> Int {
+        try await client.delete(withPrefix: key(for: idPrefix))
     }
 
     /// Searches the JSON documents of the namespace.
@@ -147,9 +173,13 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
     public func grep(
         _ query: GrepQuery, after cursor: String? = nil, timeout: Duration? = nil
     ) -> GrepStream {
+        client.grep(confined(query), after: cursor, timeout: timeout)
+    }
+
+    private func confined(_ query: GrepQuery) -> GrepQuery {
         var query = query
         query.keyPrefix = prefix.utf8 + query.keyPrefix
-        return client.grep(query, after: cursor, timeout: timeout)
+        return query
     }
 }
 

@@ -80,7 +80,7 @@ public final class GrepvineSession: @unchecked Sendable {
         _ key: some GrepvineKeyConvertible, as type: Value.Type, timeout: Duration? = nil
     ) async throws -> Value? {
         guard let entry = try await get(key, timeout: timeout) else { return nil }
-        return try client.decodeJSON(entry.value, of: key.grepvineKey, as: type)
+        return try client.decodeJSON(entry, of: key.grepvineKey, as: type)
     }
 
     /// Writes a value as JSON and records its version in the session.

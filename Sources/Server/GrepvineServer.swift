@@ -708,7 +708,7 @@ extension Server {
         case .message(let message, let client):
             guard let session = sessions[client] else { return }
             session.deliver(message, node.context.budget.shared)
-            if session.isClosing { node.pubSub.sessionClosed(client) }
+            if session.isClosing { node.pubSub.subscriptions.removeAll(of: client) }
             // Unlike payloads, names are copied for each receiver.
             let nameBytes = message.channel.count + (message.pattern?.count ?? 0)
             if nameBytes > 256 { countMemory(of: session) }
@@ -722,7 +722,9 @@ extension Server {
             session.deliver(line: line)
             markDirty(session)
         case .listKeys(let selection, let id):
-            sessions[id.session]?.find(selection, for: id.number, node: &node)
+            guard let session = sessions[id.session] else { return }
+            session.find(selection, for: id.number, node: &node)
+            markDirty(session)
         case .listClients(let filter, let id): listClients(filter, to: id)
         case .disconnect(let filter, let id): disconnect(filter, for: id)
         case .datagram(let bytes, let address): sendDatagram(bytes, to: address)

@@ -59,7 +59,7 @@ struct ChunkedCollectionTests {
         }
         // Hashes and sets have no order.
         func lines(_ entry: Entry?) -> [Substring] {
-            let lines = entry?.text?.split(separator: "\n") ?? []
+            let lines = String(decoding: entry?.value ?? [], as: UTF8.self).split(separator: "\n")
             return name == "hset" || name == "sadd" ? lines.sorted() : lines
         }
         try await withNode { client in
@@ -93,7 +93,9 @@ struct ChunkedCollectionTests {
             try #require(page.next != nil)
             try await run(AtomicCommand("ltrim", "0", "299"), on: "k", client)
             let entry = try await client.reassembled(page.root, of: "k", nil, nil)
-            #expect(entry?.text == Self.elements.map { $0 + "\n" }.joined())
+            #expect(
+                entry.map { String(decoding: $0.value, as: UTF8.self) }
+                    == Self.elements.map { $0 + "\n" }.joined())
         }
     }
 
@@ -143,7 +145,9 @@ struct ChunkedCollectionTests {
             try await run(AtomicCommand("ltrim", "100", "-1"), on: "k", client)
             let current = try await root(of: "k", client)
             let entry = try await client.reassembled(stale, of: "k", nil, nil)
-            #expect(entry?.text == Self.elements[100...].map { $0 + "\n" }.joined())
+            #expect(
+                entry.map { String(decoding: $0.value, as: UTF8.self) }
+                    == Self.elements[100...].map { $0 + "\n" }.joined())
             #expect(entry?.version == current.version)
         }
     }

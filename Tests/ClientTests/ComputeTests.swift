@@ -171,8 +171,9 @@ struct ComputeTests {
             let call = work.call(first)
             await work.starts.count(1)
             await first.shutdown()
-            #expect(await thrown { try await call.value }?.code == .notRunning)
             await work.cancellations.count(1)
+            work.gate.add(())
+            #expect(try await call.value == "lost")
             let value = try await second.getOrCompute("k") { [1] }
             #expect(value == [1])
         }
@@ -232,24 +233,62 @@ struct ComputeTests {
         }
     }
 
-    @Test("a timeout, an oversized value and invalid arguments fail with their codes")
-    func failures() async throws {
+    @Test("a computation that outlasts its caller's timeout is an error")
+    func timeout() async throws {
         try await withClients { client, _ in
-            let work = Gated("v")
             let late = await thrown {
                 try await client.getOrCompute(
-                    "slow", as: String.self, timeout: .milliseconds(50), work.compute)
+                    "slow", as: String.self, timeout: .milliseconds(50), Gated("v").compute)
             }
             #expect(late?.code == .timedOut)
-            let large = await thrown {
-                try await client.getOrCompute("k") { [UInt8](repeating: 0, count: 10_001) }
-            }
-            #expect(large?.code == .tooLarge)
+        }
+    }
+
+    @Test("a result that cannot be stored is returned")
+    func unstorable() async throws {
+        try await withClients { (client, _) throws in
+            let large = [UInt8](repeating: 0, count: 10_001)
+            #expect(try await client.getOrCompute("k") { large } == large)
+            #expect(try await client.getOrCompute("k", as: Double.self) { .nan }.isNaN)
+            #expect(try await client.getOrCompute("") { [1] } == [1])
             for expiration in [Expiration.keep, .after(.zero)] {
-                let invalid = await thrown {
-                    try await client.getOrCompute("k", expiration: expiration) { [1] }
+                #expect(try await client.getOrCompute("k", expiration: expiration) { [1] } == [1])
+            }
+            #expect(try await client.get("k") == nil)
+        }
+    }
+
+    @Test("a value of another type is replaced, but a collection stays")
+    func unreadable() async throws {
+        try await withClients { client, _ in
+            try await client.set("k", json: "old")
+            #expect(try await client.getOrCompute("k", as: Int.self) { 1 } == 1)
+            #expect(try await client.getOrCompute("k", as: Int.self) { 2 } == 1)
+            try await client.hash(at: "h").set(["f": "v"])
+            #expect(try await client.getOrCompute("h") { [1] } == [1])
+            let batch = try await client.getOrCompute(["h"], as: Int.self) { [$0[0]: 1] }
+            #expect(batch == ["h": 1])
+            #expect(try await client.hash(at: "h").contents() == ["f": "v"])
+        }
+    }
+
+    @Test("more callers of one key than maxInFlight share reads, and see their own writes")
+    func sharedReads() async throws {
+        try await withSingleNode(maxInFlight: 8) { client in
+            try await client.set("k", json: 0)
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for _ in 0..<200 {
+                    group.addTask { () throws in
+                        for _ in 0..<5 {
+                            #expect(try await client.getOrCompute("k", as: Int.self) { -1 } >= 0)
+                        }
+                    }
                 }
-                #expect(invalid?.code == .badRequest)
+                for number in 1...20 {
+                    try await client.set("k", json: number)
+                    #expect(try await client.getOrCompute("k", as: Int.self) { -1 } == number)
+                }
+                try await group.waitForAll()
             }
         }
     }

@@ -68,7 +68,8 @@ struct FakeCluster {
         case .ingest: .ingested(IngestResult())
         case .trackedGet, .invalidations, .job, .grep, .grepNext, .grepCancel, .explain, .keyring,
             .repair, .chaos, .health, .changes, .changesNext, .changesCancel, .statistics,
-            .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access, .systemRecord:
+            .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access, .systemRecord,
+            .commands, .subscription:
             .failure(Failure(.badRequest, "not here"))
         }
     }

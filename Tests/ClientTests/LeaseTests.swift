@@ -8,7 +8,9 @@ import Testing
 struct LeaseTests {
     private enum Step { case acquire, renew, release }
 
-    private static let granted = Response.atomic(.ok, FakeCluster.version)
+    private static func granted(_ step: Step) -> Response {
+        .atomic(step == .acquire ? .status(FakeCluster.version.description) : .ok, .zero)
+    }
 
     private static func arguments(_ exchange: FakeNode.ReceivedRequest) -> [String] {
         guard case .atomic(_, let command) = exchange.request else { return [] }
@@ -17,7 +19,8 @@ struct LeaseTests {
 
     private static func step(_ exchange: FakeNode.ReceivedRequest) -> Step {
         let arguments = arguments(exchange)
-        return arguments.contains("NX") ? .acquire : arguments.contains("IFEQ") ? .renew : .release
+        return arguments.contains("acquire")
+            ? .acquire : arguments.contains("renew") ? .renew : .release
     }
 
     /// Runs `body` with a client of one node, whose reaction depends on the step of the lease.
@@ -43,7 +46,7 @@ struct LeaseTests {
     @Test("a holder whose renewals get no reply is cancelled before its lease ends", .long)
     func unansweredRenewals() async throws {
         let react: @Sendable (Step) -> FakeNode.Reaction = {
-            $0 == .renew ? .hold : .reply(Self.granted)
+            $0 == .renew ? .hold : .reply(Self.granted($0))
         }
         let wasCancelledInTime = try await succeedsOnce {
             let times = Journal<Instant>()
@@ -67,9 +70,9 @@ struct LeaseTests {
         let keptLease = try await succeedsOnce {
             let renewals = Journal<Void>()
             let react: @Sendable (Step) -> FakeNode.Reaction = { step in
-                guard step == .renew else { return .reply(Self.granted) }
+                guard step == .renew else { return .reply(Self.granted(step)) }
                 renewals.add(())
-                guard renewals.all.count == 1 else { return .reply(Self.granted) }
+                guard renewals.all.count == 1 else { return .reply(Self.granted(step)) }
                 return .reply(.failure(Failure(.unavailable, "no majority")))
             }
             var wasCancelled: Bool?
@@ -87,7 +90,7 @@ struct LeaseTests {
     @Test("a task cancelled while acquiring releases the lease and never runs its body")
     func cancelledWhileAcquiring() async throws {
         let react: @Sendable (Step) -> FakeNode.Reaction = {
-            $0 == .acquire ? .hold : .reply(Self.granted)
+            $0 == .acquire ? .hold : .reply(Self.granted($0))
         }
         try await withNode(react) { client, node in
             let task = Task {
@@ -95,7 +98,7 @@ struct LeaseTests {
             }
             let held = await node.data(1)
             task.cancel()
-            node.reply(try #require(held.first), Self.granted)
+            node.reply(try #require(held.first), Self.granted(.acquire))
             await #expect(throws: CancellationError.self) { try await task.value }
             #expect(node.data.map(Self.step) == [.acquire, .release])
         }
@@ -105,7 +108,7 @@ struct LeaseTests {
     func indefiniteAcquire() async throws {
         let unknown = Response.failure(Failure(.timedOut, "no majority", isDefinite: false))
         let react: @Sendable (Step) -> FakeNode.Reaction = {
-            .reply($0 == .acquire ? unknown : Self.granted)
+            .reply($0 == .acquire ? unknown : Self.granted($0))
         }
         try await withNode(react) { client, node in
             let failure = await thrown { try await client.withLease("job") { _ in } }
@@ -117,7 +120,7 @@ struct LeaseTests {
     @Test("a TTL below one millisecond is sent as one millisecond")
     func shortTTL() async throws {
         let react: @Sendable (Step) -> FakeNode.Reaction = {
-            $0 == .renew ? .hold : .reply(Self.granted)
+            $0 == .renew ? .hold : .reply(Self.granted($0))
         }
         try await withNode(react) { client, node in
             let failure = await thrown {
@@ -127,7 +130,7 @@ struct LeaseTests {
             }
             #expect(failure?.code == .conflict)
             let writes = node.data.filter { Self.step($0) != .release }
-            #expect(Set(writes.map { Self.arguments($0).last }) == ["1"])
+            #expect(Set(writes.map { Self.arguments($0)[3] }) == ["1"])
         }
     }
 
@@ -135,7 +138,7 @@ struct LeaseTests {
         "a lease is renewed after cancellation until its body returns, and the result is kept",
         .long)
     func cancelledHolder() async throws {
-        let react: @Sendable (Step) -> FakeNode.Reaction = { _ in .reply(Self.granted) }
+        let react: @Sendable (Step) -> FakeNode.Reaction = { .reply(Self.granted($0)) }
         try await withNode(react) { client, node in
             let entered = Journal<Void>()
             let holder = Task {
@@ -153,13 +156,32 @@ struct LeaseTests {
         }
     }
 
-    @Test("a key with ordinary data is not reported as another client's lease")
-    func ordinaryKey() async throws {
+    @Test("a lease is independent of the key and the computation of its name, and tokens rise")
+    func independence() async throws {
         try await withSingleNode { client in
-            try await client.set("job", "data")
-            let failure = await thrown { try await client.withLease("job") { _ in } }
-            #expect(
-                failure?.code == .badRequest && failure?.message.contains("not a lease") == true)
+            let first = try await client.withLease("job", ttl: .seconds(600)) { lease in
+                #expect(try await client.getOrCompute("job") { [1] } == [1])
+                try await client.delete("job")
+                let second = await thrown {
+                    try await client.withLease("job", acquireTimeout: .zero) { _ in }
+                }
+                #expect(second?.code == .conflict)
+                return lease.token
+            }
+            #expect(try await client.withLease("job", ttl: .seconds(600)) { $0.token } > first)
+        }
+    }
+
+    @Test("a holder whose release finds the lease gone gets an error instead of its result")
+    func lostLease() async throws {
+        let react: @Sendable (Step) -> FakeNode.Reaction = {
+            .reply($0 == .release ? .atomic(.null, .zero) : Self.granted($0))
+        }
+        try await withNode(react) { client, _ in
+            let failure = await thrown {
+                try await client.withLease("job", ttl: .seconds(600)) { _ in }
+            }
+            #expect(failure?.code == .conflict)
         }
     }
 
@@ -167,7 +189,7 @@ struct LeaseTests {
     func repeatedRelease() async throws {
         let unknown = Response.failure(Failure(.timedOut, "no majority", isDefinite: false))
         let react: @Sendable (Step) -> FakeNode.Reaction = {
-            .reply($0 == .release ? unknown : Self.granted)
+            .reply($0 == .release ? unknown : Self.granted($0))
         }
         try await withNode(react) { client, node in
             try await client.withLease("job", ttl: .seconds(600)) { _ in }

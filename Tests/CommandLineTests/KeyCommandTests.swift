@@ -90,9 +90,15 @@ struct KeyCommandTests {
         let script = "test -n \"$GREPVINE_LEASE_TOKEN\" && exit 7"
         #expect(await lock("job", "--", "sh", "-c", RawArgument(script)).code.rawValue == 7)
         // The lease is released when the command exits.
-        #expect(await node.run("get", "job").code == .negative)
-        #expect(await node.run("set", "job", "lease:other").code == .success)
-        let refused = await lock("--wait", "0s", "job", "--", "true")
+        let refused = try await withClient(.init(seeds: [node.server.address])) {
+            [address = node.server.address] client in
+            try await client.withLease("job", ttl: .seconds(3600), acquireTimeout: .zero) { _ in
+                await ToolRun(raw: [
+                    "lock", "--server", RawArgument("\(address)"), "--wait", "0s", "job", "--",
+                    "true",
+                ])
+            }
+        }
         #expect(refused.code == .negative)
         #expect(refused.errors.contains("lease job is held by another client"))
         let missing = await lock("other", "--", "/nowhere/at-all")

@@ -23,6 +23,8 @@ struct RPCAccessTests {
         case .expire: .expire(key, .after(.seconds(60)), nil)
         case .atomic: .atomic(key, AtomicCommand("incrby", "1"))
         case .ingest: .ingest(IngestBatch(prefix: key.bytes, keys: .generated(stem: [])))
+        case .commands: .commands([[Array("strlen".utf8), key.bytes]], isTransaction: false)
+        case .subscription: .subscription(.open(names: ["\(key)"], arePatterns: false))
         case .flush: .flush
         case .grep: .grep(GrepQuery("needle"))
         case .grepNext: .grepNext(stream: 1)
@@ -54,7 +56,7 @@ struct RPCAccessTests {
         let client = try node.client([])
         for opcode in Request.Opcode.allCases {
             let request = Self.request(opcode, key: "other/a")
-            let rule = try #require(request.operation?.rule)
+            let rule = try #require(request.operations?.first?.rule)
             let hasCounterpart = RedisCommandNames.rules.contains(rule)
             #expect(hasCounterpart || CommandRule.isOperatorRequest(rule.name), "\(rule)")
             #expect(try client.failure(of: request) == .permissionDenied, "\(opcode)")
@@ -76,7 +78,7 @@ struct RPCAccessTests {
                 .changes, .changesNext, .changesCancel, .statistics,
             ])
         #expect(try node.text(of: "other/a") == "needle theirs")
-        for opcode in [Request.Opcode.atomic, .set, .get, .explain, .expire, .delete] {
+        for opcode in [Request.Opcode.atomic, .commands, .set, .get, .explain, .expire, .delete] {
             #expect(try client.failure(of: Self.request(opcode, key: "team/n")) == nil, "\(opcode)")
         }
         guard case .hits(let batch) = try client.call(.grep(GrepQuery("needle"))) else {

@@ -40,6 +40,8 @@ struct PublicNamesTests {
         GrepvineFinishedSpan GrepvineSpanBatch GrepvineSpanSink
         GrepvineChange GrepvineCheckpoint GrepvineFeed GrepvineFeedEvent
         GrepvineFeedStart GrepvineGap GrepvineTop
+        GrepvineCommand GrepvineReply GrepvineHash GrepvineSet GrepvineSortedSet
+        GrepvineMessage GrepvineSubscription
         """.split(whereSeparator: \.isWhitespace).map(String.init)
 
     @Test("the client and the modules below it export only the listed names")

@@ -138,11 +138,11 @@ def test_three_processes_compute_a_key_once(programs, spawn):
     assert [worker.process.wait(60) for worker in workers] == [0, 0]
 
 
-def request(port, path, body=None):
-    """Sends a GET, or a PUT with a body. Returns the status, 0 without a response, and the text."""
+def request(port, path, body=None, method="GET"):
+    """Sends a request, a PUT if it has a body. Returns the status or 0, and the text."""
     message = urllib.request.Request(
         f"http://127.0.0.1:{port}{path}", body and json.dumps(body).encode(),
-        method="PUT" if body else "GET")
+        method="PUT" if body else method)
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
         with opener.open(message, timeout=60) as response:
@@ -190,6 +190,14 @@ def test_example_service_caches_searches_and_scales(programs, spawn):
     request(first[0], "/products/7", {"name": "Floor lamp", "price": 90})
     wait_until("a near cache drops the old product",
                lambda: "Floor lamp" in request(first[2], "/products/7")[1], 10)
+
+    request(first[0], "/products/8", {"name": "Chair", "price": 20})
+    request(first[0], "/reload", method="POST")
+    before = metric(first, "catalog_database_reads_total")
+    pages = [request(port, "/page/7,8")[1] for port in (first[0], first[0])]
+    assert all("Floor lamp" in page and "Chair" in page for page in pages)
+    assert metric(first, "catalog_database_reads_total") == before + 1, "a page is one query"
+    assert request(first[1], "/search/Chair", method="DELETE") == (200, "1\n")
 
     fourth = start_instance(3)
     wait_for(http[3:])

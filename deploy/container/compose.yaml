@@ -48,19 +48,19 @@ services:
     <<: *node
     environment: { <<: *settings, GREPVINE_NAME: a, GREPVINE_ADVERTISE: a }
     volumes: ["data-a:/var/lib/grepvine", "certs:/certs:ro"]
-    ports: ["127.0.0.1:7379:7379", "127.0.0.1:8379:8379"]
+    ports: ["127.0.0.1:7946:7946", "127.0.0.1:7379:7379", "127.0.0.1:8379:8379"]
 
   b:
     <<: *node
     environment: { <<: *settings, GREPVINE_NAME: b, GREPVINE_ADVERTISE: b }
     volumes: ["data-b:/var/lib/grepvine", "certs:/certs:ro"]
-    ports: ["127.0.0.1:7380:7379", "127.0.0.1:8380:8379"]
+    ports: ["127.0.0.1:7947:7946", "127.0.0.1:7380:7379", "127.0.0.1:8380:8379"]
 
   c:
     <<: *node
     environment: { <<: *settings, GREPVINE_NAME: c, GREPVINE_ADVERTISE: c }
     volumes: ["data-c:/var/lib/grepvine", "certs:/certs:ro"]
-    ports: ["127.0.0.1:7381:7379", "127.0.0.1:8381:8379"]
+    ports: ["127.0.0.1:7948:7946", "127.0.0.1:7381:7379", "127.0.0.1:8381:8379"]
 
   # The command line, logged in as the administrator. `up` does not start it.
   cli:

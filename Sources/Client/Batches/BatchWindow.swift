@@ -14,8 +14,11 @@ struct BatchWindow<Output: Sendable>: Sendable {
     private let maxCalls: Int
     private let maxBytes: Int
     private let stopsAtFailure: Bool
+    /// How long requests are repeated after `overloaded` while none succeeds.
+    private let overloadTimeout: Duration
 
     private var deadline: Instant
+    private var succeededAt: Instant
     private var size: Int
     private var unsent: ArraySlice<Item>
     private var inFlight: ArraySlice<(item: Item, call: PendingCall)> = []
@@ -32,13 +35,14 @@ struct BatchWindow<Output: Sendable>: Sendable {
     init(
         _ items: [Item], oneOf count: Int, _ client: Client, timeout: Duration?,
         from start: Instant,
-        stopsAtFailure: Bool
+        stopsAtFailure: Bool, overloadTimeout: Duration?
     ) {
         self.client = client
         self.timeout = timeout?.clamped ?? client.configuration.timeout
         restartsTimeout = timeout == nil
         self.stopsAtFailure = stopsAtFailure
-        deadline = start + self.timeout
+        self.overloadTimeout = overloadTimeout ?? self.timeout
+        (deadline, succeededAt) = (start + self.timeout, start)
         maxCalls = max(1, client.maxCallsPerBatch / count)
         maxBytes = client.configuration.maxFrame / 4 / count
         size = maxCalls
@@ -69,7 +73,9 @@ struct BatchWindow<Output: Sendable>: Sendable {
         do {
             if let call { try await receive(item, call) } else { try await send(item) }
         } catch let failure as Failure {
-            guard failure.code == .overloaded, failure.isDefinite, remainingTime > .zero else {
+            guard failure.code == .overloaded, failure.isDefinite, remainingTime > .zero,
+                SystemClock.instant() - succeededAt < overloadTimeout
+            else {
                 if stopsAtFailure { throw failure }
                 return outcomes.append((item.key, .failure(failure)))
             }
@@ -100,11 +106,16 @@ struct BatchWindow<Output: Sendable>: Sendable {
         let response = try await client.awaitReply(to: call).response()
         outcomes.append((item.key, .success(try item.request.output(in: response))))
         size = min(size + 1, maxCalls)
-        if restartsTimeout { deadline = SystemClock.instant() + timeout }
+        succeededAt = SystemClock.instant()
+        if restartsTimeout { deadline = succeededAt + timeout }
     }
 
     private static func valueSize(of item: Item) -> Int {
-        if case .set(_, let value, _, _, _, _) = item.request.request { value.count } else { 0 }
+        switch item.request.request {
+        case .set(_, let value, _, _, _, _): value.count
+        case .atomic(_, let command): command.size
+        default: 0
+        }
     }
 }
 
@@ -114,7 +125,8 @@ extension Client {
 
     /// Sends one request for each key and returns their outcomes, in no particular order.
     func send<Output>(
-        _ items: [BatchWindow<Output>.Item], stopsAtFailure: Bool = false, timeout: Duration?
+        _ items: [BatchWindow<Output>.Item], stopsAtFailure: Bool = false, timeout: Duration?,
+        overloadTimeout: Duration? = nil
     ) async throws -> [BatchWindow<Output>.Outcome] {
         try Task.checkCancellation()
         guard !items.isEmpty else { return [] }
@@ -123,7 +135,7 @@ extension Client {
         let windows = groups.map {
             BatchWindow(
                 $0, oneOf: groups.count, self, timeout: timeout, from: start,
-                stopsAtFailure: stopsAtFailure)
+                stopsAtFailure: stopsAtFailure, overloadTimeout: overloadTimeout)
         }
         if windows.count == 1 { return try await windows[0].run() }
         return try await withThrowingTaskGroup(of: [BatchWindow<Output>.Outcome].self) { group in

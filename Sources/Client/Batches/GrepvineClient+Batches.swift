@@ -21,8 +21,11 @@ extension Client {
     }
 
     /// Reads several keys, each at the level and with the minimum version that `options` returns.
+    ///
+    /// - Parameter onFailure: Receives the keys that cannot be read. Without it, the first failure
+    ///   is thrown.
     func entries(
-        of keys: [Key], _ timeout: Duration?,
+        of keys: [Key], _ timeout: Duration?, onFailure: ((Key, Failure) throws -> Void)? = nil,
         options: (Key) -> (consistency: Consistency?, atLeast: Version?)
     ) async throws -> [Key: Entry] {
         var entries: [Key: Entry] = [:]
@@ -38,8 +41,10 @@ extension Client {
         try Task.checkCancellation()
         if requests.isEmpty { return entries }
         return try await observe(.getMany, batchSize: requests.count) {
-            for (key, result) in try await send(requests, stopsAtFailure: true, timeout: timeout) {
-                guard let entry = try result.get() else { continue }
+            let stops = onFailure == nil
+            for (key, result) in try await send(requests, stopsAtFailure: stops, timeout: timeout) {
+                if case .failure(let failure) = result { try onFailure?(key, failure) }
+                guard case .success(let entry?) = result else { continue }
                 entries[key] =
                     entry.contentType.isChunked
                     ? try await reassembled(entry, of: key, options(key).consistency, timeout)

@@ -3,17 +3,8 @@ import GrepvineTransport
 
 /// One client's attempt to fill or refresh a key (docs/design/client.md). The lease keeps other
 /// clients from computing at the same time. The key's version decides whether a result is stored.
-struct Computation: Sendable {
+struct Computation<Value: Sendable>: Sendable {
     typealias Outcome = FlightTable.Outcome
-
-    /// The arguments of a call that say how its result is stored.
-    struct Policy: Sendable {
-        let contentType: ContentType
-        let expiration: Expiration
-        let staleWindow: Duration
-        /// Nil if the computation always returns a value.
-        let notFoundTTL: Duration?
-    }
 
     /// The state of the key at a time no earlier than `sentAt`.
     struct KeyState {
@@ -24,27 +15,26 @@ struct Computation: Sendable {
         var sentAt: Instant
     }
 
-    /// The failure of a request that the closure can do without, as opposed to its own errors.
-    struct Outage: Error {
-        let cause: Failure
-    }
-
     let client: Client
     let key: Key
-    let policy: Policy
+    let policy: ComputePolicy<Value>
     /// The time after which `compute` is cancelled.
     let timeLimit: Duration
-    let compute: @Sendable () async throws -> [UInt8]?
+    let compute: @Sendable () async throws -> Value?
     private let holder = UInt64.random(in: 0 ... .max)
     /// Whether the lease record may name `holder`.
     private(set) var mayHoldLease = false
     /// The fence of the "not found" result that the lease record held at the last attempt.
     var notFoundFence: Version?
+    /// The generations of the tags from before `compute` started.
+    var generations: [Version] = []
 
     /// The bounds of the interval at which a client that waits for the lease polls.
-    private static let pollIntervals = Duration.milliseconds(2)...Duration.milliseconds(100)
+    private static var pollIntervals: ClosedRange<Duration> {
+        .milliseconds(2) ... .milliseconds(100)
+    }
     /// The longest pause after a refresh that has stored nothing.
-    private static let maxRefreshPause = Duration.seconds(1)
+    private static var maxRefreshPause: Duration { .seconds(1) }
 
     /// Returns the key's value as soon as this or another client has computed it.
     mutating func fill(detach: @escaping FlightTable.Detach) async -> Outcome {
@@ -52,7 +42,7 @@ struct Computation: Sendable {
         do {
             outcome = try await poll(detach)
         } catch let failure as Failure where client.computes(despite: failure) {
-            outcome = Outcome(Outage(cause: failure))
+            outcome = Outcome(CacheFailure(cause: failure))
         } catch {
             outcome = Outcome(error)
         }
@@ -63,9 +53,11 @@ struct Computation: Sendable {
     /// Runs `compute` without a lease, and stores nothing.
     func runUncached(after failure: Failure) async -> Outcome {
         client.instruments?.increment(.uncachedComputations)
-        log("computed-without-cache", failure)
-        // A full cluster still accepts deletes, so later callers may need a later result.
-        let validAt = failure.code == .overloaded ? SystemClock.instant() : .distantFuture
+        client.log("computed-without-cache", failure)
+        // While the cluster accepts deletes, later callers may need a later result.
+        let isDown =
+            failure.isRetryable && failure.code != .overloaded && failure.code != .rateLimited
+        let validAt = isDown ? .distantFuture : SystemClock.instant()
         let (work, result) = start()
         defer { work.cancel() }
         switch await result.wait(until: SystemClock.instant() + timeLimit)
@@ -77,9 +69,9 @@ struct Computation: Sendable {
     }
 
     /// Starts `compute`. The task is never awaited, because the closure may ignore cancellation.
-    func start() -> (work: Task<Void, Never>, result: OneShot<Result<[UInt8]?, any Error>>) {
+    func start() -> (work: Task<Void, Never>, result: OneShot<Result<Value?, any Error>>) {
         client.instruments?.increment(.computations)
-        let result = OneShot<Result<[UInt8]?, any Error>>()
+        let result = OneShot<Result<Value?, any Error>>()
         let work = Task { [client, compute] in
             do {
                 result.set(.success(try await client.within(nil) { try await compute() }))
@@ -104,12 +96,14 @@ struct Computation: Sendable {
             if let leasedAt {
                 let state = try await inspect(.inspect)
                 if isStale(state) {
-                    _ = try await run(from: state, leasedAt: leasedAt, detach: nil).result.get()
+                    generations = try await client.generations(of: policy.tags)
+                    _ = try await run(from: state, leasedAt: leasedAt, detach: nil)
+                        .value(as: Value.self)
                 }
                 return await release()
             }
         } catch {
-            if !Task.isCancelled { log("refresh-failed", error) }
+            if !Task.isCancelled { client.log("refresh-failed", error) }
         }
         await release()
         try? await Task.sleep(for: min(Self.maxRefreshPause, policy.staleWindow / 4))
@@ -148,25 +142,41 @@ struct Computation: Sendable {
     /// Returns nil if the client has to wait and try again.
     private mutating func attempt(_ detach: @escaping FlightTable.Detach) async throws -> Outcome? {
         let state = try await inspect(.inspect)
-        if state.hasValue { return try await read() }
-        if isNotFound(state) { return Outcome(nil, validAt: state.sentAt) }
+        if state.hasValue, let outcome = try await read().outcome { return outcome }
+        if try await isNotFound(state) { return notFound(state) }
         guard let leasedAt = try await acquire() else {
-            return isNotFound(state) ? Outcome(nil, validAt: state.sentAt) : nil
+            return try await isNotFound(state) ? notFound(state) : nil
         }
         // The previous holder may have stored its value since the key was inspected.
         let fence = try await inspect(.fence)
-        if fence.hasValue { return try await read() }
+        if fence.hasValue {
+            let (outcome, version) = try await read()
+            guard outcome == nil, version == fence.version else { return outcome }
+        }
+        generations = try await client.generations(of: policy.tags)
         return await run(from: fence, leasedAt: leasedAt, detach: detach)
     }
 
-    private func isNotFound(_ state: KeyState) -> Bool {
-        policy.notFoundTTL != nil && notFoundFence == state.version
+    private func notFound(_ state: KeyState) -> Outcome {
+        Outcome(Value?.none, validAt: state.sentAt)
     }
 
-    private func read() async throws -> Outcome? {
-        let sentAt = SystemClock.instant()
-        let entry = try await client.get(key, consistency: .quorum)
-        return entry.map { Outcome($0.value, validAt: sentAt) }
+    private func isNotFound(_ state: KeyState) async throws -> Bool {
+        guard policy.notFoundTTL != nil, notFoundFence == state.version else { return false }
+        let entries = try await client.get(policy.tags.keys(toCheck: [key]), consistency: .quorum)
+        return policy.tags.isCurrent(state.version, of: key, in: entries)
+    }
+
+    /// Returns the key's version, and its value unless that is unreadable or invalidated.
+    private func read() async throws -> (outcome: Outcome?, version: Version?) {
+        let (sentAt, keys) = (SystemClock.instant(), [key] + policy.tags.keys(toCheck: [key]))
+        let entries = try await client.get(keys, consistency: .quorum)
+        guard let entry = entries[key] else { return (nil, nil) }
+        guard !entry.contentType.isCollection else { throw Failure.collection(at: key) }
+        guard policy.tags.isCurrent(entry.version, of: key, in: entries),
+            let value = policy.value(of: entry)
+        else { return (nil, entry.version) }
+        return (Outcome(value, validAt: sentAt), entry.version)
     }
 }
 
@@ -178,11 +188,10 @@ extension Failure {
 /// The work of the client that holds the lease.
 extension Computation {
     /// The bounds of the interval at which the holder checks that the key is unchanged.
-    private static let checkIntervals = Duration.milliseconds(100)...Duration.milliseconds(500)
-    /// The age at which a fence is replaced. Under memory pressure, a tombstone can be purged after
-    /// two seconds.
-    private static let maxFenceAge = Duration.seconds(1)
-    private static let maxStoreAttempts = 3
+    private static var checkIntervals: ClosedRange<Duration> {
+        .milliseconds(100) ... .milliseconds(500)
+    }
+    private static var maxStoreAttempts: Int { 3 }
 
     /// Runs `compute` while renewing the lease, and stores the result if the key is unchanged.
     ///
@@ -221,65 +230,72 @@ extension Computation {
             client.instruments?.increment(.unstoredComputations)
             renewal.cancel()
             await release()
-            guard let detach else { return Outcome(nil, validAt: state.sentAt) }
+            guard let detach else { return notFound(state) }
             detach(state.sentAt)
         }
     }
 
-    /// Checks the key's version, and replaces a fence before it can be purged. Returns true if the
-    /// cluster does not reply, because `store` checks the version again.
+    private func areTagsUnchanged() async throws -> Bool {
+        let entries = try await client.get(policy.tags.keys, consistency: .quorum)
+        return policy.tags.generations(in: entries) == generations
+    }
+
+    /// Checks the tags and the key's version, and replaces a fence before it can be purged. Returns
+    /// true if the cluster does not reply, because `store` checks both again.
     private func isUnchanged(_ state: inout KeyState, _ fencedAt: inout Instant?) async -> Bool {
-        let age = fencedAt.map { SystemClock.instant() - $0 } ?? Self.maxFenceAge
-        if !state.hasValue, age >= Self.maxFenceAge {
+        let checkedAt = SystemClock.instant()
+        guard let areTagsUnchanged = try? await areTagsUnchanged() else { return true }
+        guard areTagsUnchanged else { return false }
+        let age = fencedAt.map { SystemClock.instant() - $0 } ?? ComputeCommand.maxFenceAge
+        if !state.hasValue, age >= ComputeCommand.maxFenceAge {
             guard let step = try? await send(.fill(ifVersion: state.version, nil)) else {
                 return true
             }
             guard step.reply == .ok else { return false }
-            (state.version, state.sentAt, fencedAt) = (step.version, step.sentAt, step.sentAt)
+            (state.version, state.sentAt, fencedAt) = (step.version, checkedAt, step.sentAt)
             return true
         }
-        guard let current = try? await inspect(.inspect, timeout: Self.maxFenceAge) else {
+        guard let current = try? await inspect(.inspect, timeout: ComputeCommand.maxFenceAge) else {
             return true
         }
         guard current.version == state.version else { return false }
         state = current
+        state.sentAt = checkedAt
         return true
     }
 
     /// Stores a result if the key still has the version in `state`. The callers receive the result
-    /// even if the cluster is unavailable or full.
-    private mutating func store(_ bytes: [UInt8]?, over state: KeyState) async -> Outcome {
-        let value = bytes.map { ComputeCommand.Value($0, policy.contentType, storedExpiration) }
+    /// whatever happens.
+    private mutating func store(_ value: Value?, over state: KeyState) async -> Outcome {
         for attempt in 1...Self.maxStoreAttempts {
             do {
-                let step = try await send(.fill(ifVersion: state.version, value))
+                let (checkedAt, stored) = (SystemClock.instant(), try value.map(policy.stored))
+                guard try await areTagsUnchanged() else { break }
+                let step = try await send(.fill(ifVersion: state.version, stored))
                 guard step.reply == .ok else { break }
-                if bytes == nil, let ttl = policy.notFoundTTL {
-                    let ttl = min(ttl, ComputeCommand.maxNotFoundTTL)
-                    await release(leaving: .init(fence: step.version, ttl: ttl))
+                let notFoundTTL = value == nil ? policy.notFoundTTL : nil
+                if !policy.tags.isEmpty {
+                    try await client.set(
+                        policy.tags.stampKey(of: key),
+                        policy.tags.stamp(of: step.version, generations),
+                        expiration: notFoundTTL.map(Expiration.after) ?? policy.stampExpiration,
+                        consistency: .quorum)
                 }
-                return Outcome(bytes, validAt: step.sentAt)
-            } catch let failure as Failure where failure.isRetryable {
-                guard failure.isTransient, attempt < Self.maxStoreAttempts else {
-                    log("computed-value-not-stored", failure)
+                if let notFoundTTL {
+                    await release(leaving: .init(fence: step.version, ttl: notFoundTTL))
+                }
+                return Outcome(value, validAt: checkedAt)
+            } catch {
+                guard (error as? Failure)?.isTransient == true, attempt < Self.maxStoreAttempts
+                else {
+                    client.log("computed-value-not-stored", error)
                     break
                 }
                 try? await client.backOff(5 + attempt)
-            } catch {
-                return Outcome(error)
             }
         }
         client.instruments?.increment(.unstoredComputations)
-        return Outcome(bytes, validAt: state.sentAt)
-    }
-
-    /// The expiry of the stored value, which includes the time for which it is served stale.
-    private var storedExpiration: Expiration {
-        switch policy.expiration {
-        case .never, .keep: .never
-        case .after(let ttl): .after(max(.milliseconds(1), ttl.clamped + policy.staleWindow))
-        case .at(let time): .at(time + policy.staleWindow)
-        }
+        return Outcome(value, validAt: state.sentAt)
     }
 }
 
@@ -340,16 +356,7 @@ extension Computation {
         }.value
         if let time = reply.time { client.flights.clockOffset = time - SystemClock.wall() }
         let outcome = try request.output(in: try reply.response())
-        guard case .error(let text, _) = outcome.reply else {
-            return (outcome.reply, outcome.version, sentAt)
-        }
-        guard case .fill(_, _?) = command else { throw Failure(.badRequest, text) }
-        throw Failure(.tooLarge, String(text.trimmingPrefix("ERR ")))
-    }
-
-    /// Logs an error that no caller receives. Its text is left out, because it may contain a key.
-    func log(_ name: String, _ error: any Error) {
-        client.instruments?.log(
-            .warning, name, ["error": (error as? Failure)?.code.rawValue ?? "\(type(of: error))"])
+        if case .error(let text, let code) = outcome.reply { throw Failure(reply: text, code) }
+        return (outcome.reply, outcome.version, sentAt)
     }
 }

@@ -1,7 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The running computations of one client, each with the callers that share it (single flight).
+/// The running reads and computations of one client, each with the callers that share it
+/// (single flight).
 ///
 /// A flight runs in a task of its own, so it does not depend on the caller that started it. It goes
 /// on when its last caller has left, so that later callers get its result.
@@ -10,25 +11,44 @@ final class FlightTable: @unchecked Sendable {
 
     /// The calls that can share a flight.
     struct ID: Hashable {
+        enum Kind: Hashable {
+            case read
+            case computation(acceptsNotFound: Bool)
+            /// A computation without the cluster, which cannot notice a delete.
+            case uncached(acceptsNotFound: Bool)
+        }
+
         let key: Key
-        let acceptsNotFound: Bool
-        /// Whether the flight computes without the cluster, and so cannot notice a delete.
-        var isUncached = false
+        let tags: TagSet
+        let kind: Kind
+        /// The type of the flight's value.
+        let type: ObjectIdentifier
     }
 
     /// The result of a flight.
     struct Outcome: Sendable {
-        /// The value, nil for "not found", or an error.
-        let result: Result<[UInt8]?, any Error>
+        private struct Box<Value: Sendable>: Sendable {
+            let value: Value?
+        }
+
+        private let result: Result<any Sendable, any Error>
         /// The latest time at which the result was known to be current. A caller that arrived
         /// later may have deleted the key first, so it must not receive the result.
         let validAt: Instant
 
-        init(_ value: [UInt8]?, validAt: Instant) {
-            (result, self.validAt) = (.success(value), validAt)
+        /// - Parameter value: Nil for "not found".
+        init<Value: Sendable>(_ value: Value?, validAt: Instant) {
+            (result, self.validAt) = (.success(Box(value: value)), validAt)
         }
 
         init(_ error: any Error) { (result, validAt) = (.failure(error), .distantFuture) }
+
+        func value<Value: Sendable>(as type: Value.Type) throws -> Value? {
+            guard let box = try result.get() as? Box<Value> else {
+                preconditionFailure("a flight for \(type) has a value of another type")
+            }
+            return box.value
+        }
     }
 
     /// A function by which a flight reports early that its result is valid only at a past time. The
@@ -68,12 +88,20 @@ final class FlightTable: @unchecked Sendable {
         set { lock.withLock { offset = newValue } }
     }
 
-    var callerCount: Int { lock.withLock { flights.values.reduce(0) { $0 + $1.callers.count } } }
+    /// The number of callers that wait for a computation.
+    var callerCount: Int {
+        lock.withLock {
+            flights.values.reduce(0) { $0 + ($1.id.kind == .read ? 0 : $1.callers.count) }
+        }
+    }
 
     /// Joins the open flight or starts one, and returns its result. The caller joins a second
     /// flight at most, because that one begins after the caller's arrival.
-    func result(of id: ID, until deadline: Instant, _ work: @escaping Work) async throws -> [UInt8]?
-    {
+    func result<Value: Sendable>(
+        _ kind: ID.Kind, of key: Key, _ tags: TagSet, as type: Value.Type, until deadline: Instant,
+        _ work: @escaping Work
+    ) async throws -> Value? {
+        let id = ID(key: key, tags: tags, kind: kind, type: ObjectIdentifier(type))
         let arrival = SystemClock.instant()
         while true {
             try Task.checkCancellation()
@@ -82,9 +110,9 @@ final class FlightTable: @unchecked Sendable {
             guard let reply = await caller.reply.wait(until: deadline) else {
                 removeCallers(of: flight) { $0[number] = nil }
                 try Task.checkCancellation()
-                throw Failure(.timedOut, "the value of \(id.key) was not computed in time")
+                throw Failure(.timedOut, "the value of \(key) was not ready in time")
             }
-            if let reply { return try reply.result.get() }
+            if let reply { return try reply.value(as: type) }
         }
     }
 
@@ -109,7 +137,7 @@ final class FlightTable: @unchecked Sendable {
         }
         for flight in ended {
             for caller in flight.callers.values {
-                caller.reply.set(Outcome(Failure.clientShutDown))
+                caller.reply.set(Outcome(CacheFailure(cause: .clientShutDown)))
             }
             flight.task.cancel()
         }
@@ -120,7 +148,7 @@ final class FlightTable: @unchecked Sendable {
         -> (flight: UInt64, caller: UInt64)
     {
         try lock.withLock {
-            guard !isShutDown else { throw Failure.clientShutDown }
+            guard !isShutDown else { throw CacheFailure(cause: .clientShutDown) }
             lastNumber += 1
             let flight = open[id] ?? lastNumber
             if open.updateValue(flight, forKey: id) == nil {

@@ -168,7 +168,7 @@ extension ClientEventLoop {
         link.attemptDeadline = .distantFuture
         link.remainingAddresses = []
         link.queue = []
-        link.inFlight = [:]
+        (link.inFlight, link.polls) = ([:], [])
         link.writes.removeAll()
         link.reads.removeAll()
         link.gets.removeAll()
@@ -400,7 +400,7 @@ extension ClientEventLoop {
         case .hits(let batch): link.openGreps.remove(batch.stream)
         default: break
         }
-        if let call = link.inFlight.removeValue(forKey: id) {
+        if let call = link.takeCall(id) {
             call.stage = .unrouted
             return handleResponse(call, response, from: link)
         }

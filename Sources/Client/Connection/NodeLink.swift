@@ -52,6 +52,8 @@ final class NodeLink {
     /// The calls to send as soon as the link is ready.
     @safe @exclusivity(unchecked) var queue: [PendingCall] = []
     @safe @exclusivity(unchecked) var inFlight: [UInt64: PendingCall] = [:]
+    /// The requests in `inFlight` that wait for Pub/Sub messages, and are no load.
+    @safe @exclusivity(unchecked) var polls: Set<UInt64> = []
     /// The number of client-coordinated reads and writes that await this node's reply.
     @safe @exclusivity(unchecked) var pendingFanOutCount = 0
     /// Client-coordinated requests batched in this event loop iteration, not yet in the output
@@ -82,14 +84,21 @@ final class NodeLink {
 
     init(_ address: Address) { self.address = address }
 
-    var load: Int { queue.count + inFlight.count + pendingFanOutCount }
+    var load: Int { queue.count + inFlight.count - polls.count + pendingFanOutCount }
+
+    /// Removes and returns a call that has been sent.
+    func takeCall(_ id: UInt64) -> PendingCall? {
+        if !polls.isEmpty { polls.remove(id) }
+        return inFlight.removeValue(forKey: id)
+    }
 
     /// Whether the node is not avoided, and its last connection or attempt has not failed.
     var isPreferred: Bool { failures == 0 && !health.isAvoided }
 
     /// Whether the connection can be closed without affecting a call or a grep.
     var isUnused: Bool {
-        load == 0 && openGreps.isEmpty && !isDirty && connection?.output.isEmpty != false
+        load == 0 && polls.isEmpty && openGreps.isEmpty && !isDirty
+            && connection?.output.isEmpty != false
     }
 
     /// Returns whether the link is connected, connecting or allowed to connect at `time`, rather

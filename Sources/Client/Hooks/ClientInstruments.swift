@@ -105,7 +105,9 @@ final class ClientInstruments: Sendable {
             })
     }
 
-    func increment(_ counter: ClientCounter) { counts[counter]?.value.add(1, ordering: .relaxed) }
+    func increment(_ counter: ClientCounter, by amount: Int = 1) {
+        counts[counter]?.value.add(amount, ordering: .relaxed)
+    }
 
     /// Returns the increments of a counter since the last call.
     func takeCount(of counter: ClientCounter) -> Int {

@@ -10,6 +10,7 @@ enum ClientCounter: String, CaseIterable, Sendable {
     case computations = "computations_total"
     case unstoredComputations = "unstored_computations_total"
     case uncachedComputations = "uncached_computations_total"
+    case unreadableValues = "unreadable_values_total"
     case computeHits = "compute_hits_total"
     case computeStaleHits = "compute_stale_hits_total"
     case computeMisses = "compute_misses_total"

@@ -9,6 +9,7 @@ final class ObservedOperation: Sendable {
         case get, set, delete, expire, persist, ttl, increment, update
         case getMany, setMany, deleteMany, getOrCompute
         case acquireLease, renewLease, releaseLease
+        case execute, publish, subscribe, getOrComputeMany, invalidate, deleteMatching
         case grep, keys, changes, follow, members, top
     }
 

@@ -64,7 +64,8 @@ final class SharedNearCache: Sendable {
     private func lookup(bytes: UnsafeBufferPointer<UInt8>, atLeast: Version?) -> Entry?? {
         guard prefixes.isEmpty || prefixes.contains(where: { unsafe bytes.starts(with: $0) })
         else { return nil }
-        let key = unsafe bytes.span.bytes
+        let buffer = UnsafeRawBufferPointer(bytes)
+        let key = unsafe buffer.bytes
         let hash = FastHash.hash(key, seed: seed)
         let now = SystemClock.instant()
         let shard = shards[Self.shardIndex(of: hash)]
@@ -81,6 +82,13 @@ final class SharedNearCache: Sendable {
 
     /// Handles the end of a call; see `NearCache.complete`.
     func complete(_ request: Request, response: Response?) {
+        if case .commands(let commands, _) = request {
+            // The client has no command table, so any argument may be a key that has changed.
+            for argument in commands.flatMap({ $0.dropFirst() }) where Key.isValid(argument) {
+                complete(.delete(Key(argument), nil), response: nil)
+            }
+            return
+        }
         guard let effect = NearCacheEffect(request) else { return }
         guard let key = effect.key else {
             return forEachShard { cache, _ in cache.complete(effect, response: response) }
@@ -109,8 +117,7 @@ final class SharedNearCache: Sendable {
     }
 
     private func shardIndex(of key: Key) -> Int {
-        let bytes = key.bytes
-        return Self.shardIndex(of: unsafe FastHash.hash(bytes.span.bytes, seed: seed))
+        Self.shardIndex(of: key.bytes.withRawSpan { FastHash.hash($0, seed: seed) })
     }
 
     private static func shardIndex(of hash: UInt64) -> Int { Int(hash >> 56) % shardCount }

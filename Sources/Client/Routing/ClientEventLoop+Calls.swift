@@ -110,6 +110,7 @@ extension ClientEventLoop {
         call.stage = .sent(
             link, id: lastRequestID, start: connection.bytesSent + UInt64(connection.output.count))
         link.inFlight[lastRequestID] = call
+        if case .subscription(.next) = request { link.polls.insert(lastRequestID) }
         link.health.recordCall(at: now)
         if link.health.silentSince == nil { checkLiveness(at: link.health.nextPing) }
         if call.opensFeed { call.tried.append(link.address) }
@@ -243,7 +244,7 @@ extension ClientEventLoop {
         case .awaitingTopology: topologyWaiters.removeAll { $0 === call }
         case .queued(let link): link.queue.removeAll { $0 === call }
         case .sent(let link, let id, _):
-            if link.inFlight.removeValue(forKey: id) != nil, call.opensGrep || call.opensFeed {
+            if link.takeCall(id) != nil, call.opensGrep || call.opensFeed {
                 link.abandonedOpens.insert(id)
             }
         }
@@ -284,9 +285,21 @@ extension ClientEventLoop {
         }
         switch call.target {
         case .owner(let partition):
-            return owner(of: partition, for: call)
-                ?? (isConfinedToZone(call) ? nil : anyNode(for: call))
-        case .anyNode(let first): return anyNode(for: call, first: first)
+            var owners: [NodeLink] = []
+            for index in coordinators(among: topology?.ownerIndexes(of: partition) ?? [], for: call)
+            {
+                let link = memberLinks[Int(index)]
+                if !call.tried.isEmpty, call.tried.contains(link.address) { continue }
+                if candidate(link, isOwner: true).isIdeal { return link }
+                // Later calls can then use the owners that this one passes over.
+                if link.state == .idle, link.retryAt <= now { connect(link) }
+                owners.append(link)
+            }
+            return choose(owners, or: isConfinedToZone(call) ? [] : candidates(nil), for: call)
+        case .anyNode(let first):
+            let links = candidates(first)
+            let preferred = links.prefix(1).filter { $0.address == first && $0.state == .ready }
+            return choose(preferred, or: links, for: call)
         case .node, .connection: return nil
         }
     }
@@ -295,53 +308,25 @@ extension ClientEventLoop {
         call.tried.contains(address) ? nil : link(to: address)
     }
 
-    /// Returns the first connected owner that is not avoided, preferring one that is below
-    /// `maxInFlight` and not leaving. Otherwise returns one that is not backing off. Starts
-    /// connecting to the owners that it skips, for later calls.
-    private func owner(of partition: Partition, for call: PendingCall) -> NodeLink? {
-        guard let topology else { return nil }
-        var slow: NodeLink?
-        var connectable: [NodeLink] = []
-        // A call that no other node may take waits for the next attempt to connect.
-        var backingOff: NodeLink?
-        for index in coordinators(among: topology.ownerIndexes(of: partition), for: call) {
-            let link = memberLinks[Int(index)]
-            if !call.tried.isEmpty, call.tried.contains(link.address) { continue }
-            if link.state == .ready, !link.health.isAvoided {
-                // The link to a slow owner fills up with writes that other owners have already
-                // acknowledged.
-                if link.load < configuration.maxInFlight,
-                    link.membership == .staying
-                {
-                    return link
-                }
-                slow = slow ?? link
-            }
-            if link.state == .idle, link.retryAt <= now { connect(link) }
-            if link.isAvailable(at: now) { connectable.append(link) }
-            if backingOff == nil, isConfinedToZone(call) { backingOff = link }
+    /// Selects among the untried nodes. Every node can serve every key.
+    private func choose(_ owners: [NodeLink], or others: [NodeLink], for call: PendingCall)
+        -> NodeLink?
+    {
+        let links = (owners + others).filter { !call.tried.contains($0.address) }
+        let candidates = links.map { link in
+            candidate(link, isOwner: owners.contains { $0 === link })
         }
-        return slow ?? connectable.first(where: \.isPreferred) ?? connectable.first {
-            $0.state == .ready
-        } ?? connectable.first ?? backingOff
+        return NodeCandidate.choose(from: candidates, using: &random).map { links[$0] }
     }
 
-    /// Selects any untried node, since every node can serve every key. Prefers `first` if
-    /// connected, then a random connected node, then the first that is not backing off (seeds
-    /// before members), then the one whose backoff ends soonest. Nodes that are avoided, leaving or
-    /// outside the topology are used only if no other is available.
-    private func anyNode(for call: PendingCall, first: Address? = nil) -> NodeLink? {
-        var untried = candidates(first).filter { !call.tried.contains($0.address) }
-        if untried.contains(where: \.isPreferred) { untried.removeAll(where: \.health.isAvoided) }
-        if let preferred = untried.first, preferred.address == first, preferred.state == .ready {
-            return preferred
-        }
-        let staying = untried.filter { $0.membership == .staying && $0.isAvailable(at: now) }
-        if !staying.isEmpty { untried = staying }
-        let ready = untried.filter { $0.state == .ready }
-        if !ready.isEmpty { return ready.randomElement(using: &random) }
-        return untried.first(where: \.isPreferred) ?? untried.first { $0.isAvailable(at: now) }
-            ?? untried.min { $0.retryAt < $1.retryAt }
+    private func candidate(_ link: NodeLink, isOwner: Bool) -> NodeCandidate {
+        let connection: NodeCandidate.Connection =
+            link.state == .ready
+            ? .ready : link.isAvailable(at: now) ? .available : .backingOff(until: link.retryAt)
+        // The link to a slow owner fills up with writes that other owners have acknowledged.
+        return NodeCandidate(
+            connection, link.health, hasFailed: link.failures > 0, isOwner: isOwner,
+            isStaying: link.membership == .staying, isFull: link.load >= configuration.maxInFlight)
     }
 
     /// The links to all nodes that a call may use.
@@ -435,6 +420,7 @@ extension ClientEventLoop {
     {
         guard configuration.zone != nil || configuration.inProcessNode != nil else { return owners }
         if case .atomic = call.request { return owners }
+        if case .commands = call.request { return owners }
         let local = owners.filter { memberLinks[Int($0)].isInOwnZone }
         var order = isConfinedToZone(call) ? local : local + owners.filter { !local.contains($0) }
         if let own = order.firstIndex(where: { memberLinks[Int($0)].isInProcess }) {

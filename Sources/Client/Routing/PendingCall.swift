@@ -70,7 +70,7 @@ import Synchronization
     /// Whether the call fails at once during an outage, because its caller has a fallback. It
     /// is set before submission.
     @safe @exclusivity(unchecked) var failsFast = false
-    /// Whether the call is an atomic command that changes nothing. A client has no command table,
+    /// Whether the call is a command that changes nothing. A client has no command table,
     /// so the caller sets this before submission.
     @safe @exclusivity(unchecked) var isReadOnlyCommand = false
 
@@ -184,12 +184,12 @@ extension PendingCall {
         return existing
     }
 
-    var isRead: Bool { request.isRead }
+    var isRead: Bool { isReadOnlyCommand || request.isRead }
 
     /// Whether the call may be applied twice. A computation's lease and fence make its steps safe.
     var isRepeatable: Bool {
         guard !isRead, case .atomic(_, let command) = request else { return isRead }
-        return isReadOnlyCommand || ComputeCommand(command.arguments) != nil
+        return !command.isLock && ComputeCommand(command.arguments) != nil
     }
 
     /// Turns a `set` into an idempotent retry of the attempt with this version. Has no effect on

@@ -19,11 +19,13 @@ extension Client {
         withPrefix prefix: some GrepvineKeyConvertible = "",
         consistency: GrepQuery.Consistency = .quorum, timeout: Duration? = nil
     ) -> some AsyncSequence<GrepvineKey, any Error> & Sendable {
-        KeyStream(self, prefix.grepvineKey, consistency, timeout) { $0 }
+        KeyStream(self, .listingKeys(withPrefix: prefix.grepvineKey.bytes), consistency, timeout) {
+            $0
+        }
     }
 }
 
-/// A sequence with one element for each key of a complete listing.
+/// A sequence with one element for each key of a query whose output is keys.
 struct KeyStream<Element>: AsyncSequence, AsyncIteratorProtocol, Sendable {
     private let client: Client
     private let timeout: Duration?
@@ -33,10 +35,11 @@ struct KeyStream<Element>: AsyncSequence, AsyncIteratorProtocol, Sendable {
     private var page: ArraySlice<Key> = []
 
     init(
-        _ client: Client, _ prefix: Key, _ consistency: GrepQuery.Consistency, _ timeout: Duration?,
+        _ client: Client, _ query: GrepQuery, _ consistency: GrepQuery.Consistency,
+        _ timeout: Duration?,
         element: @escaping @Sendable (Key) throws(GrepvineFailure) -> Element
     ) {
-        var query = GrepQuery.listingKeys(withPrefix: prefix.bytes)
+        var query = query
         query.consistency = consistency
         query.maxReplyBytes = 16 << 20
         (self.client, self.timeout, self.element) = (client, timeout, element)

@@ -28,14 +28,17 @@ extension AtomicCommand {
             StoredValue(Array(text.utf8), .system, expiry: context.now + ttl)
         }
         switch command {
-        case .inspect, .fence:
-            guard let value else { return command == .fence ? .ok : .null }
+        case .sharedFence where value == nil && context.version?.isSharedFence == true:
+            return .null
+        case .inspect, .fence, .sharedFence:
+            guard let value else { return command == .inspect ? .null : .ok }
             return .integer(value.expiry.map { max(0, ($0 - context.now).wholeMilliseconds) } ?? -1)
         case .fill(let version, let new):
             // Once a value has expired, only a version that counts as a fence shows every delete.
             guard context.version == version, value != nil || version.mayBeFence,
                 !version.isUpperBound
             else { return .null }
+            guard value?.contentType.isCollection != true else { throw .wrongType }
             value = new.flatMap { StoredValue($0, at: context.now) }
         case .acquire(let holder, let ttl, let replacing):
             if let text = value.map({ String(decoding: $0.bytes, as: UTF8.self) }),
@@ -60,6 +63,8 @@ extension Version {
     /// writes a new tombstone although the key is missing (rule C7). This includes the version
     /// that stands for an eviction, which can hide a fence.
     package var mayBeFence: Bool { isReadModifyWrite }
+
+    fileprivate var isSharedFence: Bool { mayBeFence && !isUpperBound }
 }
 
 extension StoredValue {

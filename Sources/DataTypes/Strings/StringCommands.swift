@@ -87,7 +87,7 @@ extension AtomicCommand {
             traits: [.fast, .removes, .deletesKey, .blind], access: .write, route: .delete, delete),
         .writes(
             "delifeq", 3, "string", "Deletes a key only if it holds the given string.",
-            traits: [.fast, .removes, .clientRequest], access: .write
+            traits: [.fast, .removes], access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
             guard let stored = try stringValue(value), stored.bytes == (try arguments[1]) else {

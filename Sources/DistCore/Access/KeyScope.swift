@@ -47,7 +47,7 @@ package struct KeyScope: Hashable, Sendable {
         return false
     }
 
-    package func contains(_ key: [UInt8]) -> Bool { unsafe contains(key.span.bytes) }
+    package func contains(_ key: [UInt8]) -> Bool { key.withRawSpan { contains($0) } }
 
     /// Returns whether the scope certainly has no key with this prefix, in any database.
     package func excludes(prefix: [UInt8]) -> Bool {

@@ -83,14 +83,15 @@ package struct Selector: Hashable, Sendable {
     }
 
     private func denial(of access: KeyAccess, to key: [UInt8]) -> AccessDenial? {
-        let bytes = unsafe key.span.bytes
-        let (database, start) = DatabaseKeyPrefix.split(bytes)
-        guard databases.contains(database: database) else { return .database }
-        let name = bytes.extracting(start..<key.count)
-        for grant in keys where grant.access.isSuperset(of: access) {
-            if grant.pattern.matches(name) { return nil }
+        key.withRawSpan { bytes in
+            let (database, start) = DatabaseKeyPrefix.split(bytes)
+            guard databases.contains(database: database) else { return .database }
+            let name = bytes.extracting(start..<key.count)
+            for grant in keys where grant.access.isSuperset(of: access) {
+                if grant.pattern.matches(name) { return nil }
+            }
+            return .key(key)
         }
-        return .key(key)
     }
 }
 

@@ -112,10 +112,12 @@ package struct ValueDelta: Hashable, Sendable {
     /// Returns the value; nil if `base` is another record or the delta is malformed.
     package func applied(to base: Record) -> [UInt8]? {
         var value = ByteWriter(capacity: base.value.count + encoded.count)
-        guard base.version == baseVersion, unsafe Self.hash(of: base.value.span.bytes) == baseHash,
-            unsafe ByteDelta.apply(encoded.span.bytes, to: base.value.span.bytes, into: &value)
-        else { return nil }
-        return value.bytes
+        guard base.version == baseVersion else { return nil }
+        let isValid = base.value.withRawSpan { old in
+            Self.hash(of: old) == baseHash
+                && encoded.withRawSpan { ByteDelta.apply($0, to: old, into: &value) }
+        }
+        return isValid ? value.bytes : nil
     }
 }
 

@@ -53,20 +53,32 @@ extension RawSpan {
 }
 
 extension [UInt8] {
+    /// Calls `body` with the bytes. The modules of the client use this instead of `span`, which
+    /// needs macOS 26.
+    @inline(__always)
+    package func withRawSpan<Result>(_ body: (RawSpan) -> Result) -> Result {
+        unsafe withUnsafeBytes { unsafe body($0.bytes) }
+    }
+
     /// Returns whether both arrays are equal. For long arrays it is much faster than `==`.
     package func hasSameBytes(as other: [UInt8]) -> Bool {
         guard count == other.count else { return false }
-        let (one, two) = (span, other.span)
-        if one.isIdentical(to: two) { return true }
-        return unsafe one.bytes.commonPrefixLength(with: two.bytes) == count
+        return withRawSpan { one in
+            other.withRawSpan {
+                one.isIdentical(to: $0) || one.commonPrefixLength(with: $0) == count
+            }
+        }
     }
 
     /// Returns the number of leading bytes that are equal in both arrays, and the number of
     /// trailing ones among the others.
     package func commonEnds(with other: [UInt8]) -> (prefix: Int, suffix: Int) {
-        let (one, two) = unsafe (span.bytes, other.span.bytes)
-        let prefix = one.commonPrefixLength(with: two)
-        let suffix = one.extracting(prefix...).commonSuffixLength(with: two.extracting(prefix...))
-        return (prefix, suffix)
+        withRawSpan { one in
+            other.withRawSpan { two in
+                let prefix = one.commonPrefixLength(with: two)
+                let rest = one.extracting(prefix...)
+                return (prefix, rest.commonSuffixLength(with: two.extracting(prefix...)))
+            }
+        }
     }
 }

@@ -76,7 +76,7 @@ package struct CommitRecord: Hashable, Sendable {
         while reader.remaining > 0 {
             guard let count = reader.readUInt32(),
                 let stored = reader.read(count: Int(count & ~Self.hasDelta)),
-                var record = unsafe Record(decoding: Array(stored).span.bytes)
+                var record = Array(stored).withRawSpan({ Record(decoding: $0) })
             else { return nil }
             if count & Self.hasDelta != 0 {
                 guard let base = reader.readVersion(), let hash = reader.readUInt64() else {

@@ -44,5 +44,5 @@ package enum DatabaseKeyPrefix {
     }
 
     /// Returns the number of the database that a key belongs to.
-    package static func number(of key: [UInt8]) -> Int { unsafe split(key.span.bytes).database }
+    package static func number(of key: [UInt8]) -> Int { key.withRawSpan { split($0).database } }
 }

@@ -21,7 +21,7 @@ public struct GrepvineKey: Hashable, Sendable, Codable {
 extension Key {
     /// Returns whether both keys have the same bytes.
     public static func == (left: GrepvineKey, right: GrepvineKey) -> Bool {
-        unsafe left.bytes.span.bytes.hasSameBytes(as: right.bytes.span.bytes)
+        left.bytes.withRawSpan { one in right.bytes.withRawSpan { one.hasSameBytes(as: $0) } }
     }
 
     /// Hashes all bytes in one call, which is faster than `Array`'s element-wise hashing.
@@ -33,7 +33,11 @@ extension Key {
 extension Key: Comparable {
     /// Orders keys lexicographically by their bytes.
     public static func < (left: GrepvineKey, right: GrepvineKey) -> Bool {
-        let (one, two) = unsafe (left.bytes.span.bytes, right.bytes.span.bytes)
+        left.bytes.withRawSpan { one in right.bytes.withRawSpan { precedes(one, $0) } }
+    }
+
+    @inline(__always)
+    private static func precedes(_ one: RawSpan, _ two: RawSpan) -> Bool {
         var offset = 0
         let limit = min(one.byteCount, two.byteCount)
         while offset + 8 <= limit, one.loadUInt64(offset) == two.loadUInt64(offset) { offset += 8 }

@@ -47,11 +47,11 @@ package enum InternalKey {
         key(in: Partition(of: Key(name)), suffix: [systemMarker] + name.utf8)
     }
 
-    /// Returns the key of the system record with the lease for computing `key`, in that key's
-    /// partition. Its name has a 128-bit hash of the key, so its size does not depend on the key.
-    package static func computeLease(of key: Key) -> Key {
+    /// Returns the key of the system record with the lease for computing or locking `key`, in that
+    /// key's partition. Its name has a 128-bit hash of the key, so that its size is fixed.
+    package static func lease(of key: Key, isLock: Bool = false) -> Key {
         let hash = SipHash.hash(key.bytes, SipHash.Key(low: 0, high: 0))
-        let name = "lease:\(hash.high.hexadecimal)\(hash.low.hexadecimal)"
+        let name = (isLock ? "lock:" : "lease:") + "\(hash.high.hexadecimal)\(hash.low.hexadecimal)"
         return self.key(in: Partition(of: key), suffix: [systemMarker] + name.utf8)
     }
 

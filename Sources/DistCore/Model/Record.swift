@@ -59,7 +59,8 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable, Codable
     /// Selects all types of collections in a `GrepFilter`. No record has this type.
     package static let anyCollection = GrepvineContentType(rawValue: 255)
 
-    package var isCollection: Bool { rawValue >= 16 }
+    /// Whether the value is a hash, a list, a set, a sorted set or a stream.
+    public var isCollection: Bool { rawValue >= 16 }
 
     package var isChunk: Bool { self == .chunk || self == .chunkByName }
 
@@ -300,7 +301,7 @@ extension RawSpan {
     /// Returns the bytes as a key: `known` if it is equal, and otherwise a copy.
     fileprivate func key(reusing known: Key?) -> Key {
         guard let known, known.bytes.count == byteCount,
-            unsafe commonPrefixLength(with: known.bytes.span.bytes) == byteCount
+            known.bytes.withRawSpan({ commonPrefixLength(with: $0) }) == byteCount
         else { return Key(array) }
         return known
     }

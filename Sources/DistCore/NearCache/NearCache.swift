@@ -204,12 +204,10 @@ package struct NearCache: Sendable {
     }
 
     private func slot(of key: Key) -> Int? {
-        let bytes = key.bytes
-        return unsafe table.slot(of: bytes.span.bytes, hash: hash(of: key))
+        key.bytes.withRawSpan { table.slot(of: $0, hash: hash(of: key)) }
     }
 
     package func hash(of key: Key) -> UInt64 {
-        let bytes = key.bytes
-        return unsafe FastHash.hash(bytes.span.bytes, seed: seed)
+        key.bytes.withRawSpan { FastHash.hash($0, seed: seed) }
     }
 }

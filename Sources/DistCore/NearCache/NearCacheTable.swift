@@ -53,10 +53,7 @@ struct NearCacheTable: Sendable {
 
     @inline(__always)
     func slot(of key: RawSpan, hash: UInt64) -> Int? {
-        index.slot(of: hash) { slot in
-            let stored = slots[slot].key
-            return unsafe stored.span.bytes.hasSameBytes(as: key)
-        }
+        index.slot(of: hash) { slots[$0].key.withRawSpan { $0.hasSameBytes(as: key) } }
     }
 
     @inline(__always)

@@ -10,7 +10,7 @@ package struct Slot: Hashable, Comparable, Sendable, Validated {
         self.number = number
     }
 
-    package init(of key: Key) { unsafe self.init(of: key.bytes.span.bytes) }
+    package init(of key: Key) { self = key.bytes.withRawSpan { Slot(of: $0) } }
 
     /// Computes the slot of a stored key. A name has the same slot in every database.
     package init(of key: RawSpan) {

@@ -132,7 +132,7 @@ package struct Topology: Hashable, Sendable {
         for member in members { writer.write(text: member.process) }
         writer.write(settings)
         writer.write(rebalance)
-        return unsafe FastHash.hash(writer.bytes.span.bytes, seed: 0xc0ac_29b7_c97c_50dd)
+        return writer.bytes.withRawSpan { FastHash.hash($0, seed: 0xc0ac_29b7_c97c_50dd) }
     }
 }
 

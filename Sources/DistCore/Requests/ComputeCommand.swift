@@ -1,6 +1,6 @@
 /// A step of the Swift client's get-or-compute, sent as an atomic command (docs/design/client.md).
 ///
-/// The first three steps run on the key itself, and the version in their response is the key's. The
+/// The first four steps run on the key itself, and the version in their response is the key's. The
 /// others run on the key's *lease record*, a system record that names the holder of the lease or
 /// notes that the last computation found nothing.
 package enum ComputeCommand: Hashable, Sendable {
@@ -10,6 +10,9 @@ package enum ComputeCommand: Hashable, Sendable {
     /// Writes a new tombstone, the *fence*, and replies OK if the key has no value. Otherwise
     /// replies like `inspect`.
     case fence
+    /// Like `fence`, but replies null and keeps a fence that is already there.
+    /// Computations without a lease could otherwise keep each other from storing.
+    case sharedFence
     /// Replaces the key's record and replies OK if it still has this version, and else replies
     /// null. Without a value, writes a new fence.
     case fill(ifVersion: Version, Value?)
@@ -47,9 +50,14 @@ package enum ComputeCommand: Hashable, Sendable {
         }
     }
 
-    /// The longest lifetimes of a lease and of a "not found" result, which are never evicted.
+    /// The longest lifetimes of a lease, a "not found" result and a lock, which are never evicted.
     package static let maxLeaseTTL = Duration.seconds(60)
     package static let maxNotFoundTTL = Duration.seconds(600)
+    package static let maxLockTTL = Duration.seconds(86_400)
+
+    /// The age at which a computation replaces its fence. Under memory pressure, a tombstone can be
+    /// purged after two seconds.
+    package static let maxFenceAge = Duration.seconds(1)
 
     /// The command names. The leading space keeps them distinct from Redis commands.
     package static let inspectName = " inspect"
@@ -64,14 +72,16 @@ extension ComputeCommand {
         switch (words.first, arguments.count) {
         case (Self.inspectName, 1): self = .inspect
         case (Self.fillName, 1): self = .fence
+        case (Self.fillName, 2) where words[1] == "shared": self = .sharedFence
         case (Self.fillName, 2), (Self.fillName, 6):
             let value = arguments.count == 6 ? Self.value(arguments[5], words) : nil
             guard let version = Version(words[1]), value != nil || arguments.count == 2 else {
                 return nil
             }
             self = .fill(ifVersion: version, value)
-        case (Self.leaseName, 5):
-            guard let command = Self.leaseCommand(words) else { return nil }
+        case (Self.leaseName, 5), (Self.leaseName, 6):
+            let maxTTL = arguments.count == 6 ? Self.maxLockTTL : Self.maxLeaseTTL
+            guard let command = Self.leaseCommand(words, maxTTL: maxTTL) else { return nil }
             self = command
         default: return nil
         }
@@ -90,16 +100,16 @@ extension ComputeCommand {
         }
     }
 
-    private static func leaseCommand(_ words: [String]) -> ComputeCommand? {
+    private static func leaseCommand(_ words: [String], maxTTL: Duration) -> ComputeCommand? {
         let fence = Version(words[4])
         guard let holder = UInt64(words[2]), let milliseconds = UInt32(words[3]),
             fence != nil || words[4].isEmpty
         else { return nil }
         let ttl = Duration.milliseconds(milliseconds)
         switch words[1] {
-        case "acquire" where ttl <= maxLeaseTTL:
+        case "acquire" where ttl <= maxTTL:
             return .acquire(holder: holder, ttl: ttl, replacing: fence)
-        case "renew" where ttl <= maxLeaseTTL: return .renew(holder: holder, ttl: ttl)
+        case "renew" where ttl <= maxTTL: return .renew(holder: holder, ttl: ttl)
         case "release" where ttl <= maxNotFoundTTL:
             return .release(holder: holder, fence.map { NotFound(fence: $0, ttl: ttl) })
         default: return nil
@@ -112,6 +122,7 @@ extension AtomicCommand {
         switch command {
         case .inspect: self.init(ComputeCommand.inspectName)
         case .fence: self.init(ComputeCommand.fillName)
+        case .sharedFence: self.init(ComputeCommand.fillName, "shared")
         case .fill(let version, nil): self.init(ComputeCommand.fillName, "\(version)")
         case .fill(let version, let value?):
             let expiry =
@@ -129,6 +140,14 @@ extension AtomicCommand {
             self.init(lease: "release", holder, result?.ttl ?? .zero, result?.fence)
         }
     }
+
+    /// Creates a step of the lease that `withLease` takes. Such a *lock* has a record of its own,
+    /// and the reply to its `acquire` is the fencing token instead of OK.
+    package init(lock step: ComputeCommand) {
+        self.init(AtomicCommand(step).arguments + [Array("lock".utf8)])
+    }
+
+    package var isLock: Bool { arguments.count == 6 && name == ComputeCommand.leaseName }
 
     private init(lease action: String, _ holder: UInt64, _ ttl: Duration, _ fence: Version?) {
         self.init(

@@ -38,6 +38,8 @@ public struct GrepvineFailure: Error, Hashable, Sendable {
         public static let tooLarge = Code(rawValue: "too-large")
         /// The request is malformed or has an invalid argument.
         public static let badRequest = Code(rawValue: "bad-request")
+        /// The key holds another type of value than the call needs, such as a hash for a string.
+        public static let wrongType = Code(rawValue: "wrong-type")
         /// The grep pattern is invalid.
         public static let badPattern = Code(rawValue: "bad-pattern")
         /// The grep cursor was not issued by this cluster, or belongs to a different query.

@@ -12,6 +12,12 @@ package enum Request: Hashable, Sendable {
     case expire(Key, Expiration, Consistency?)
     /// Runs an atomic read-modify-write command on one key (rule C1).
     case atomic(Key, AtomicCommand)
+    /// Runs one Redis command, or several as a transaction whose reply is an array. A front end
+    /// turns it into other requests.
+    case commands([[[UInt8]]], isTransaction: Bool)
+    /// Opens, polls or closes a subscription of this connection. A front end passes it to
+    /// `Node.submit` with its caller.
+    indirect case subscription(SubscriptionRequest)
     /// Reads a key at QUORUM for a client that caches it. The response is `.tracked` if the
     /// connection now holds the key, and `.entry` if the result must not be cached. It takes
     /// its turn among the connection's other requests for the key.
@@ -81,7 +87,8 @@ extension Request {
         case .trackedGet, .invalidations: true
         case .changes, .changesNext, .changesCancel, .statistics: true
         case .prefixRule: true
-        case .ingest: false
+        case .ingest, .commands: false
+        case .subscription: true
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
         case .atomic(_, let command):

@@ -207,6 +207,12 @@ extension Node {
         pubSub.subscribe(client, to: kind, name, &context, &replica)
     }
 
+    /// Starts a request that the front end has authorised.
+    package mutating func submit(_ request: SubscriptionRequest, by caller: Caller, _ id: RequestID)
+    {
+        pubSub.handle(request, caller.permissions, id, &context, &replica)
+    }
+
     /// Validates the handshake of a peer or client and returns the reply.
     package mutating func handleHello(
         _ hello: HandshakeHello, from address: String

@@ -175,7 +175,7 @@ extension Node {
         case .topologyChange(let change): submit(change, id)
         case .topologyReport(let change): context.reply(topologyReport(after: change), to: id)
         case .stopCheck(let names): context.reply(stopCheck(of: names), to: id)
-        case .access, .job:
+        case .access, .job, .commands, .subscription:
             context.reply(.failure(AccessDenial.unauthenticated.failure(user: "")), to: id)
         case .systemRecord(let request):
             guard requireTopology(id) else { return }
@@ -286,6 +286,7 @@ extension Node {
         switch request {
         case .set(_, let value, _, _, _, _): value.count
         case .ingest(let batch): batch.documents.size
+        case .commands(let commands, _): commands.joined().reduce(0) { $0 + $1.count }
         case .atomic(_, let command) where command.isCollectionRead:
             command.size + CollectionPageRequest.maxPageSize
         case .atomic(let key, let operation):

@@ -205,7 +205,7 @@ package struct Node: ~Copyable {
             keyspaceQueries.sessionClosed(session)
             blocked.sessionClosed(session, &tracker, &context)
             transactions.sessionClosed(session, &context, &replica)
-            pubSub.sessionClosed(session)
+            pubSub.sessionClosed(session, &context)
             tracker.sessionClosed(session, &context)
             context.releaseMemory(of: session)
         case .resolved(let name, let addresses):
@@ -406,7 +406,7 @@ extension Node {
             promiseResolver.handleCommitRecord(response, of: id, &context, &replica)
         case .orphanCheck(let key):
             orphanChunks.deleteOrphanChunks(key, holding: response, &context, replica)
-        case .client, .clients, .peer, .write, .systemRecord, .computeLease, .none: break
+        case .client, .clients, .peer, .write, .systemRecord, .lease, .none: break
         }
     }
 }
@@ -513,6 +513,7 @@ extension Node {
         distributeChanges()
         holders.tick(context, &replica)
         tracker.tick(&context)
+        pubSub.expirePolls(&context)
         pubSub.publishKeyEvents(&context, &replica)
         dispatchEvents()
         antiEntropy.expireExchanges(&context, replica)

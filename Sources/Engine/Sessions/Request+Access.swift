@@ -4,7 +4,17 @@ package import GrepvineDistCore
 /// The permissions that RPC requests need (rule U1).
 extension Request {
     /// What the request does, in the terms of ACL rules; nil if only a caller with all permissions
-    /// may send it. The switch has no default, so a new request does not compile without a rule.
+    /// may send it. The number of each command's arguments must have been checked.
+    package var operations: [Operation]? {
+        guard case .commands(let commands, _) = self else { return operation.map { [$0] } }
+        let operations = commands.compactMap {
+            CommandDefinition.named($0[0])?.access.operation($0, database: 0)
+        }
+        return operations.count == commands.count ? operations : nil
+    }
+
+    /// The operation of a request that has only one. The switch has no default, so a new request
+    /// does not compile without a rule.
     package var operation: Operation? {
         switch self {
         case .get(let key, _, _): Operation(.get, key, .read)
@@ -34,7 +44,8 @@ extension Request {
         case .keyring: Operation(.keyring)
         case .chaos: Operation(.chaos)
         case .access(let request): Operation(request.rule)
-        case .systemRecord: nil
+        case .subscription(let request): request.operation
+        case .systemRecord, .commands: nil
         }
     }
 
@@ -43,7 +54,7 @@ extension Request {
     package var auditedAction: String? {
         switch self {
         case .flush: "flush all keys"
-        case .ingest, .prefixRule: nil
+        case .ingest, .prefixRule, .commands, .subscription: nil
         case .trackedGet, .invalidations: nil
         case .changes, .changesNext, .changesCancel, .statistics: nil
         case .topologyChange(.join): "admit the waiting nodes"
@@ -66,6 +77,20 @@ extension Request {
             .topologyReport, .stopCheck, .access:
             nil
         }
+    }
+}
+
+extension SubscriptionRequest {
+    fileprivate var operation: Operation {
+        guard case .open(let names, let arePatterns) = self else { return Operation(.subscribe) }
+        var operation = Operation(arePatterns ? .patternSubscribe : .subscribe)
+        let channels = names.map { Array($0.utf8) }
+        if arePatterns {
+            operation.channelPatterns = channels
+        } else {
+            operation.channels = channels
+        }
+        return operation
     }
 }
 

@@ -11,6 +11,7 @@ struct RPCAuthorization {
     var login = ResumableLogin()
     /// Whether the connection may have streams, which keep the scope that they began with.
     private var hasOpenedStream = false
+    private var hasSubscribed = false
 
     init(_ origin: ConnectionOrigin, session: UInt64) {
         caller = Caller(origin: origin, session: session)
@@ -63,6 +64,8 @@ struct RPCAuthorization {
         } else if case .ingest(var batch) = request {
             batch.scope = caller.ingestScope
             request = .ingest(batch)
+        } else if case .subscription = request {
+            hasSubscribed = true
         } else if let action = request.auditedAction {
             node.context.audit(action, by: caller)
         }
@@ -77,10 +80,13 @@ struct RPCAuthorization {
 
     private mutating func refusal(of request: Request, clock: UInt64, node: inout Node) -> Failure?
     {
+        // These name a stream that the connection was allowed to open.
+        if case .subscription(.next) = request { return nil }
+        if case .subscription(.close) = request { return nil }
         let other = CommandRule.administrative("grepvine|atomic")
         guard
-            let operation = request.operation
-                ?? (caller.permissions.isUnrestricted ? Operation(other) : nil)
+            let operations = request.operations
+                ?? (caller.permissions.isUnrestricted ? [Operation(other)] : nil)
         else {
             node.access.record(.command(other.name), of: caller, in: "toplevel", &node.context)
             return AccessDenial.command(other.name).failure(user: caller.name)
@@ -93,8 +99,10 @@ struct RPCAuthorization {
             timestamp = max(timestamp, version.clock)
         default: break
         }
-        if let denial = node.authorize(&caller, operation, isRepeated: isRepeated) {
-            return denial.failure(user: caller.name)
+        for operation in operations {
+            if let denial = node.authorize(&caller, operation, isRepeated: isRepeated) {
+                return denial.failure(user: caller.name)
+            }
         }
         if case .grep(let query) = request, query.options.searchesAllOwners, !canListAll(query) {
             return Failure(
@@ -140,6 +148,7 @@ struct RPCAuthorization {
         let selectors = caller.permissions.selectors
         guard node.revalidate(&caller) else { return false }
         if selectors != caller.permissions.selectors {
+            guard !hasSubscribed else { return false }
             node.invalidateTrackedKeys(of: caller.session)
         }
         return !hasOpenedStream || scope == caller.permissions.scope(for: .grep)

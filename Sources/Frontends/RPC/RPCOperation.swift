@@ -8,7 +8,7 @@ package enum RPCOperation: Int, CaseIterable {
     case grep, grepNext, grepCancel, ingest, job, systemRecord
     case changes, changesNext, changesCancel, statistics
     case topology, members, explain, settings, keyring, repair, chaos, health
-    case topologyChange, topologyReport, stopCheck, access, prefixRule
+    case topologyChange, topologyReport, stopCheck, access, prefixRule, commands, subscription
     /// Replica requests of a client that coordinates its own quorums.
     case directGet, directSet
 
@@ -17,7 +17,7 @@ package enum RPCOperation: Int, CaseIterable {
     /// False for the long poll of a near cache, and for the batches of a stream.
     var isTimed: Bool {
         switch self {
-        case .invalidations, .grep, .grepNext, .changes, .changesNext: false
+        case .invalidations, .grep, .grepNext, .changes, .changesNext, .subscription: false
         default: true
         }
     }
@@ -29,6 +29,8 @@ package enum RPCOperation: Int, CaseIterable {
         case .delete: self = .delete
         case .expire: self = .expire
         case .atomic: self = .atomic
+        case .commands: self = .commands
+        case .subscription: self = .subscription
         case .trackedGet: self = .trackedGet
         case .invalidations: self = .invalidations
         case .flush: self = .flush

@@ -377,8 +377,19 @@ package struct RPCSession {
         let outer = node.context.enter(
             isSampled(header, node: &node) ? beginSpan(of: request, header, node: &node) : nil)
         defer { node.context.enter(outer) }
-        if let failure = authorization.authorize(&request, clock: header.clock, node: &node) {
-            return deliver(.failure(failure), header.requestID, node: node, output: &output)
+        var commands: RPCCommands?
+        do throws(Failure) {
+            if case .commands(let list, let isTransaction) = request {
+                commands = try RPCCommands(list, isTransaction: isTransaction, node)
+            }
+            if let failure = authorization.authorize(&request, clock: header.clock, node: &node) {
+                throw failure
+            }
+        } catch {
+            return deliver(.failure(error), header.requestID, node: node, output: &output)
+        }
+        if case .subscription(let step) = request {
+            return node.submit(step, by: authorization.caller, id)
         }
         if case .job(let job) = request { return node.submit(job, by: authorization.caller, id) }
         if case .access(let change) = request {
@@ -395,7 +406,10 @@ package struct RPCSession {
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
         }
         let deadline = header.deadline == 0 ? nil : Duration.milliseconds(Int(header.deadline))
-        node.handle(.request(request, id, deadline: deadline), at: node.now)
+        guard let commands else {
+            return node.handle(.request(request, id, deadline: deadline), at: node.now)
+        }
+        commands.start(id, by: authorization.caller, deadline: deadline, node: &node)
     }
 
     private mutating func trackValueSize(_ size: Int, for number: UInt64) {
@@ -441,7 +455,12 @@ package struct RPCSession {
             kind: FrameKind.response.rawValue, requestID: number,
             epoch: node.context.topology?.epoch ?? 0,
             clock: node.context.clockForClients.rawValue)
-        output.appendFrame(header, body: response.encoded())
+        var body = response.valueBytes > FrameHeader.maxFrameSize ? [] : response.encoded()
+        if body.isEmpty || FrameHeader.size + body.count > FrameHeader.maxFrameSize {
+            let cause = "the reply exceeds the limit of \(FrameHeader.maxFrameSize) bytes"
+            body = Response.failure(Failure(.tooLarge, cause: cause, outcome: .unknown)).encoded()
+        }
+        output.appendFrame(header, body: body)
     }
 }
 
@@ -504,6 +523,10 @@ extension Request {
         case .changes: "CHANGES"
         case .statistics: "STATS"
         case .ingest: "INGEST"
+        case .commands(let commands, let isTransaction):
+            isTransaction
+                ? "EXEC"
+                : commands.first?.first.flatMap { RESPCommandSpec.named($0) }?.name.uppercased()
         // The client chooses the name, so only known ones are recorded.
         case .atomic(_, let command):
             command.arguments.first.flatMap { RESPCommandSpec.named($0) }?.name.uppercased()
@@ -519,8 +542,8 @@ extension Response {
         switch self {
         case .failure(let failure): failure.code.rawValue
         case .ingested(let result): result.failure?.code.rawValue
-        case .atomic(.error(let text, _), _):
-            ErrorReply.code(ofPrefix: String(text.prefix(16).prefix { $0 != " " }))
+        case .atomic(.error(_, let code), _):
+            code == .wrongType ? Failure.Code.wrongType.rawValue : "command-error"
         default: nil
         }
     }

@@ -43,7 +43,7 @@ enum ErrorReply {
         case "CLUSTERDOWN": Failure.Code.notReady.rawValue
         case "NOAUTH", "WRONGPASS": Failure.Code.unauthenticated.rawValue
         case "NOPERM": Failure.Code.permissionDenied.rawValue
-        case "WRONGTYPE": "wrong-type"
+        case "WRONGTYPE": Failure.Code.wrongType.rawValue
         case "MOVED", "ASK": "moved"
         case "NOSCRIPT": "no-script"
         default: "command-error"

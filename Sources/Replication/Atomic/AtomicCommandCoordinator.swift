@@ -412,21 +412,24 @@ extension AtomicCommandCoordinator {
         compute command: AtomicCommand, on key: Key, _ id: RequestID, until end: Instant,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        var command = command
+        var (command, needsToken) = (command, false)
         let (count, limit) = (replica.store.expiringInternalKeys, systemRecordLimit(context))
         switch ComputeCommand(command.arguments) {
         case .acquire where count >= 2 * limit:
             let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
             return context.reply(
                 .failure(Failure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
-        case .release(let holder, _?) where count >= limit / 2:
+        case .acquire: needsToken = command.isLock
+        case .release(let holder, _?) where count >= limit / 2 && !command.isLock:
             command = AtomicCommand(.release(holder: holder, nil))
         default: break
         }
         let isLease = command.name == ComputeCommand.leaseName
+        let requester =
+            isLease ? QueuedCommand.Requester.lease(id, needsToken: needsToken) : .client(id)
         execute(
-            QueuedCommand(command, for: isLease ? .computeLease(id) : .client(id), until: end),
-            on: isLease ? InternalKey.computeLease(of: key) : key,
+            QueuedCommand(command, for: requester, until: end),
+            on: isLease ? InternalKey.lease(of: key, isLock: command.isLock) : key,
             &context, &replica)
     }
 

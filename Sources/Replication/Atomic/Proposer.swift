@@ -729,10 +729,11 @@ package struct Proposer {
         case .write(let client): client.finish(with: response, &context)
         case .systemRecord(let request, let id):
             context.reply(request.response(from: response, context), to: id)
-        case .computeLease(let id):
-            guard case .atomic(let reply, _) = response else {
+        case .lease(let id, let needsToken):
+            guard case .atomic(var reply, let version) = response else {
                 return context.reply(response, to: id)
             }
+            if needsToken, reply == .ok { reply = .status(version.description) }
             context.reply(.atomic(reply, .zero), to: id)
         case .transactionRecovery, .orphanCheck, .fence:
             context.events.append(.commandFinished(requester, response))

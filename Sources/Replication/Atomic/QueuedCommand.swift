@@ -23,7 +23,7 @@ package struct QueuedCommand {
         indirect case systemRecord(SystemRecordRequest, RequestID)
         /// A client's command on the lease record of a key. The reply has no version, because the
         /// connection's next read of the key would require at least that version (rule R4).
-        case computeLease(RequestID)
+        case lease(RequestID, needsToken: Bool)
         /// Nothing waits for the reply, as when a key is rewritten only to end an abandoned Paxos
         /// promise.
         case none

@@ -231,6 +231,9 @@ final class ServerSession {
 
     func find(_ selection: KeySelection, for number: UInt64, node: inout Node) {
         resp?.scanKeys(selection, for: number, node: &node)
+        let cause = "a script that lists keys needs a Redis connection"
+        let failure = Failure(.badRequest, cause: cause, outcome: .notApplied)
+        rpc?.deliver(.failure(failure), number, node: node, output: &connection.output)
     }
 
     func deliver(_ text: String, _ number: UInt64, node: inout Node) {

@@ -26,6 +26,7 @@ struct Publication {
 /// Delivery is at most once; an unreachable node misses the message.
 package struct PubSub {
     package var subscriptions = Subscriptions()
+    private var streams = MessageStreams()
     /// PUBLISH commands that are waiting for peers, by request ID.
     private var pendingPublishes: [UInt64: PendingPublish] = [:]
     /// Until when each peer is taken to have no subscribers, after it has said so.
@@ -129,6 +130,7 @@ package struct PubSub {
         let receivers = subscriptions.subscribers(to: channel)
         for (client, pattern) in receivers {
             let message = PublishedMessage(channel: channel, pattern: pattern, payload: payload)
+            if streams.add(message, for: client, &context) { continue }
             context.effects.append(.message(message, to: client))
         }
         return receivers.count
@@ -169,7 +171,10 @@ package struct PubSub {
         context.reply(.atomic(.count(pending.receivers), .zero), to: pending.request)
     }
 
-    package mutating func sessionClosed(_ session: UInt64) { subscriptions.removeAll(of: session) }
+    package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
+        subscriptions.removeAll(of: session)
+        for number in streams.numbers(of: session) { close(stream: number, &context) }
+    }
 
     /// Stops waiting for a disconnected peer, whose subscribers are then not counted.
     package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
@@ -229,6 +234,51 @@ package struct PubSub {
         guard pendingQueries[requestID]?.waiting.remove(peer) != nil else { return }
         pendingQueries[requestID]?.counts.merge(message.counts, uniquingKeysWith: +)
         if pendingQueries[requestID]?.waiting.isEmpty == true { finish(requestID, &context) }
+    }
+}
+
+/// The subscriptions of Swift clients.
+extension PubSub {
+    package mutating func handle(
+        _ request: SubscriptionRequest, _ permissions: Permissions, _ id: RequestID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        switch request {
+        case .open(let names, let arePatterns):
+            let limit = TransactionContext.maxChannelLength
+            guard !names.isEmpty, names.allSatisfy({ $0.utf8.count <= limit }) else {
+                let text = "a subscription needs names, of at most \(limit) bytes each"
+                return context.reply(.failure(Failure(.badRequest, text)), to: id)
+            }
+            let scope = permissions.scope(for: arePatterns ? .patternSubscribe : .subscribe)
+            guard let number = streams.open(names, for: id.session, scope: scope, &context) else {
+                let text = "subscriptions exceed the limit of \(MessageStreams.maxNameBytes) bytes"
+                return context.reply(.failure(Failure(.overloaded, text)), to: id)
+            }
+            for name in names {
+                subscribe(
+                    MessageStreams.subscriber(number), to: arePatterns ? .pattern : .channel,
+                    Array(name.utf8), &context, &replica)
+            }
+            context.reply(.atomic(.integer(Int64(number)), .zero), to: id)
+        case .next(let number) where streams.isOpen(number, for: id.session):
+            streams.poll(number, id, &context)
+        case .close(let number) where streams.isOpen(number, for: id.session):
+            close(stream: number, &context)
+            context.reply(.atomic(.ok, .zero), to: id)
+        case .next, .close:
+            context.reply(.failure(Failure(.unknownStream, "the subscription has ended")), to: id)
+        }
+    }
+
+    private mutating func close(stream number: UInt32, _ context: inout NodeContext) {
+        subscriptions.removeAll(of: MessageStreams.subscriber(number))
+        streams.close(number, &context)
+    }
+
+    /// Called every 100 ms.
+    package mutating func expirePolls(_ context: inout NodeContext) {
+        streams.expirePolls(&context)
     }
 }
 

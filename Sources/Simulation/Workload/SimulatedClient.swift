@@ -54,8 +54,8 @@ struct ClientCall {
     }
 
     let client: Int
-    let machine: Int
-    let boot: Int
+    var machine: Int
+    var boot: Int
     var payload: Payload
     var purpose: Purpose
     /// Each machine's crash count at the time of invocation.

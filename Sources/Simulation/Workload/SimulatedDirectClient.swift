@@ -12,6 +12,8 @@ final class SimulatedDirectClient {
     var lastArrivals: [Int: Int64] = [:]
     /// The topology that the client routes by, which may be stale.
     var topology: Topology?
+    /// Whether each machine answers the client.
+    var health: [Int: LinkHealth] = [:]
 
     init(_ random: inout SeededGenerator) {
         clock = VersionClock(origin: random.next())

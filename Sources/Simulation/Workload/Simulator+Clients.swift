@@ -42,7 +42,8 @@ extension Simulator {
             let first = workload.next(at: wall, &random)
             let count = Int.random(in: 0..<6, using: &random) == 0 ? 4 : 1
             if count == 1, beginFanOut(first, of: client, at: machine) { return }
-            pipeline(first, count, of: client, at: machine)
+            pipeline(
+                first, count, of: client, at: chooseNode(for: first.key, of: client) ?? machine)
         }
     }
 

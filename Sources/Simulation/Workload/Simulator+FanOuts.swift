@@ -4,14 +4,15 @@ import GrepvineFrontends
 import GrepvineReplication
 import GrepvineTransport
 
-/// Clients that coordinate their own reads and writes. The quorum coordinators and the handling of
-/// replies are the Swift client's own; its connections, timers and fallback are modelled here.
+/// Clients that coordinate their own reads and writes. The quorum coordinators, the handling of
+/// replies and the choice of a node are the Swift client's own; its connections and timers are
+/// modelled here.
 extension Simulator {
     /// How long a client waits for an owner, in nanoseconds.
     private static let ownerTimeout: Int64 = 250_000_000
 
     /// Sends an operation directly to the owners if the client and the operation allow it, and
-    /// returns whether it did. The client runs on `home`, whose node coordinates any fallback.
+    /// returns whether it did. The client runs on `home`.
     func beginFanOut(
         _ operation: HistoryChecker.Operation, of client: Int, at home: SimulatedMachine
     ) -> Bool {
@@ -59,6 +60,25 @@ extension Simulator {
         return true
     }
 
+    /// Returns the node to which a direct client sends a call that it does not coordinate itself.
+    func chooseNode(for key: Key, of client: Int) -> SimulatedMachine? {
+        guard let direct = directClients[client], let topology = direct.topology else { return nil }
+        let owners = topology.owners(of: Partition(of: key))
+        let nodes = (owners + topology.members.map(\.id).filter { !owners.contains($0) })
+            .compactMap { machine(of: $0) }
+        let candidates = nodes.map { node in
+            NodeCandidate(
+                node.process == nil ? .backingOff(until: .distantFuture) : .ready,
+                direct.health[node.index] ?? LinkHealth(), isOwner: owners.contains(node.id),
+                isStaying: topology.member(node.id)?.state != .leaving)
+        }
+        guard let index = NodeCandidate.choose(from: candidates, using: &random),
+            nodes[index].process != nil
+        else { return nil }
+        count(owners.contains(nodes[index].id) ? "call to an owner" : "call past silent owners")
+        return nodes[index]
+    }
+
     private func canFanOut(
         _ operation: HistoryChecker.Operation, _ client: SimulatedDirectClient, to owners: [Int]
     ) -> Bool {
@@ -66,7 +86,9 @@ extension Simulator {
         case .get: true
         case .set:
             operation.level != .one && client.timestampsResumeAt <= now
-                && owners.allSatisfy { machines[$0].process != nil }
+                && owners.allSatisfy {
+                    machines[$0].process != nil && client.health[$0]?.isAvoided != true
+                }
         case .delete, .expire, .exchange: false
         }
     }
@@ -128,6 +150,7 @@ extension Simulator {
     private func handleOwnerFrame(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, from owner: Int, call: Int
     ) -> Bool {
+        directClients[calls[call].client]?.health[owner]?.recordInput()
         guard let fanOut = fanOuts[call], let index = fanOut.machines.firstIndex(of: owner),
             let wantsValue = fanOut.pending.removeValue(forKey: owner)
         else { return true }
@@ -150,6 +173,9 @@ extension Simulator {
 
     private func handleOwnerTimeout(call: Int) {
         guard let fanOut = fanOuts[call] else { return }
+        for owner in fanOut.pending.keys {
+            fanOut.client.health[owner, default: LinkHealth()].isUnresponsive = true
+        }
         guard !fanOut.isAcknowledged else { return reportMissedWrite(fanOut) }
         guard let hedge = fanOut.read?.hedge() else { return fallBack(fanOut) }
         sendReads([hedge], of: fanOut)
@@ -242,6 +268,10 @@ extension Simulator {
         let number = fanOut.call
         fanOuts[number] = nil
         count(fanOut.write == nil ? "fallback of a direct read" : "fallback of a direct write")
+        if let node = chooseNode(for: fanOut.key, of: calls[number].client) {
+            (calls[number].machine, calls[number].boot) = (node.index, node.boot)
+            calls[number].epoch = min(calls[number].epoch, node.process?.epoch ?? 0)
+        }
         log { "c\(calls[number].client) \(number) falls back to n\(calls[number].machine)" }
         if let write = fanOut.write, !write.isCertainlyAbsent {
             calls[number].timestampFloor = write.version.clock

@@ -62,7 +62,8 @@ extension Setting {
         "How requests are routed: proxy sends all through one node, direct sends each to the "
             + "key's replicas.")
     static let test = Flag<[BenchOperation]>(
-        flag: "test", .list(.choice(of: BenchOperation.self)), default: .text("get,set"), .load,
+        flag: "test", .list(.choice(of: BenchOperation.self)), default: .text("get,set,incr"),
+        .load,
         for: ["bench"],
         "Commands to run in the benchmark: get, set or incr, which increments "
             + "the keys counter:0, counter:1 and so on.")

@@ -38,7 +38,7 @@ struct Catalog {
                 $0.hooks = hooks
             }
             let routes = Routes(
-                products: client.namespace("products", of: Product.self),
+                client: client,
                 database: try Database(settings.database), server: server, metrics: metrics)
             let http = try HTTPServer(port: settings.httpPort)
             let signals = [SIGTERM, SIGINT].map { number in

@@ -16,10 +16,18 @@ struct Database: Sendable {
 
     /// Returns nil if there is no such product. A query takes half a second.
     func product(_ id: UInt) async throws -> Product? {
-        let exists = FileManager.default.fileExists(atPath: file(id).path)
-        let data = exists ? try Data(contentsOf: file(id)) : nil
+        try await products([id])["\(id)"]
+    }
+
+    /// Returns the products that exist, in one query.
+    func products(_ ids: [UInt]) async throws -> [String: Product] {
+        var products: [String: Product] = [:]
+        for id in ids where FileManager.default.fileExists(atPath: file(id).path) {
+            let data = try Data(contentsOf: file(id))
+            products["\(id)"] = try JSONDecoder().decode(Product.self, from: data)
+        }
         try await Task.sleep(for: .milliseconds(500))
-        return try data.map { try JSONDecoder().decode(Product.self, from: $0) }
+        return products
     }
 
     func save(_ product: Product, as id: UInt) throws {

@@ -4,10 +4,15 @@ import GrepvineServer
 
 /// The service's HTTP interface.
 struct Routes: Sendable {
-    let products: GrepvineNamespace<Product>
+    let client: GrepvineClient
     let database: Database
     let server: GrepvineServer
     let metrics: Metrics
+
+    private static let tag = "catalog"
+    private var products: GrepvineNamespace<Product> {
+        client.namespace("products", of: Product.self)
+    }
 
     func respond(to request: HTTPServer.Request) async -> HTTPServer.Response {
         do {
@@ -15,6 +20,12 @@ struct Routes: Sendable {
             case ("GET", "products", 2): return try await product(request.path[1])
             case ("PUT", "products", 2): return try await save(request.body, as: request.path[1])
             case ("GET", "search", 2): return try await search(request.path[1])
+            case ("DELETE", "search", 2):
+                return (200, "\(try await products.delete(matching: GrepQuery(request.path[1])))")
+            case ("GET", "page", 2): return try await page(request.path[1])
+            case ("POST", "reload", 1):
+                try await client.invalidate(tag: Self.tag)
+                return (200, "all products will be read again")
             case ("GET", "metrics", 1): return (200, metrics.text)
             case ("GET", "ready", 1):
                 return server.notReadyReason.map { (503, $0) } ?? (200, "ready")
@@ -32,13 +43,27 @@ struct Routes: Sendable {
         guard let id = UInt(text) else { return (400, "the ID must be a number") }
         let product = try await products.getOrCompute(
             "\(id)", expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(30),
-            notFoundTTL: .seconds(10)
+            notFoundTTL: .seconds(10), tags: [Self.tag]
         ) {
             metrics.add(1, to: "catalog_database_reads_total")
             return try await database.product(id)
         }
         guard let product else { return (404, "no such product") }
         return (200, String(decoding: try JSONEncoder().encode(product), as: UTF8.self))
+    }
+
+    /// Reads several products. Those that the cache lacks take one database query.
+    private func page(_ text: String) async throws -> HTTPServer.Response {
+        let ids = text.split(separator: ",").map { UInt($0).map { "\($0)" } ?? "" }
+        guard !ids.contains("") else { return (400, "the IDs must be numbers") }
+        let found = try await products.getOrCompute(
+            ids, expiration: .after(.seconds(90)), tags: [Self.tag]
+        ) { missing in
+            metrics.add(1, to: "catalog_database_reads_total")
+            return try await database.products(missing.compactMap { UInt($0) })
+        }
+        let page = try JSONEncoder().encode(ids.compactMap { found[$0] })
+        return (200, String(decoding: page, as: UTF8.self))
     }
 
     /// Writes to the database first. The delete then removes the product from every near cache,

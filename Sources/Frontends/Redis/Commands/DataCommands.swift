@@ -162,7 +162,7 @@ enum DataCommands {
 
     /// Parses the timeout of a blocking command. Returns nil if the command does not block; a
     /// timeout of 0 blocks indefinitely.
-    private static func blockingTimeout(
+    fileprivate static func blockingTimeout(
         _ blocking: CommandDefinition.BlockingTimeout, _ argv: [[UInt8]]
     ) throws(RESPArgumentError) -> Duration? {
         var text = argv[1]
@@ -190,6 +190,14 @@ enum DataCommands {
 }
 
 extension CommandDefinition {
+    /// Whether a call asks to wait for data, even with an invalid timeout.
+    func blocks(_ command: [[UInt8]]) -> Bool {
+        guard blocking != .never else { return false }
+        do { return try DataCommands.blockingTimeout(blocking, command) != nil } catch {
+            return true
+        }
+    }
+
     /// Whether the command only reads elements of a collection, which may be in separate chunks.
     var readsElements: Bool { !isWrite && elements != nil && elements != .count }
 }

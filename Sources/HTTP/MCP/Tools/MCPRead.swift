@@ -158,7 +158,7 @@ extension Entry {
         guard let entry = found else { throw .notFound(key) }
         guard !entry.contentType.isCollection else {
             throw Failure(
-                Failure.Code(rawValue: "wrong-type"),
+                .wrongType,
                 "the key holds a Redis \(entry.contentType.redisName), whose elements only grep"
                     + " and a read with decode can show")
         }

@@ -35,6 +35,8 @@ extension Request {
         case changesCancel = 28
         case statistics = 29
         case prefixRule = 30
+        case commands = 31
+        case subscription = 32
 
         /// The length of the request's msgpack array, including the opcode.
         var elementCount: Int {
@@ -45,8 +47,8 @@ extension Request {
             case .invalidations: 2
             case .changes, .changesNext, .changesCancel: 2
             case .ingest, .prefixRule: 2
-            case .atomic: 3
-            case .job: 2
+            case .atomic, .commands: 3
+            case .job, .subscription: 2
             case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos: 2
             case .topologyChange, .topologyReport, .stopCheck, .access: 2
             case .topology, .members, .settings, .condition, .flush: 1
@@ -84,6 +86,15 @@ extension Request {
             writer.write(key)
             writer.writeArray(count: command.arguments.count)
             for argument in command.arguments { writer.write(binary: argument) }
+        case .commands(let commands, let isTransaction):
+            writer.begin(.commands)
+            writer.writeArray(count: commands.count)
+            for command in commands {
+                writer.writeArray(count: command.count)
+                for argument in command { writer.write(binary: argument) }
+            }
+            writer.write(isTransaction)
+        case .subscription(let request): writer.write(.subscription, request)
         case .trackedGet(let key, let atLeast):
             writer.begin(.trackedGet)
             writer.write(key)
@@ -160,12 +171,11 @@ extension Request {
             let level = try reader.readConsistency()
             self = .expire(key, try reader.readExpiration(), level)
         case .atomic:
-            self = .atomic(
-                try reader.readKey(),
-                AtomicCommand(
-                    try reader.readList { (reader) throws(MsgpackError) in
-                        try reader.readBytes()
-                    }))
+            self = .atomic(try reader.readKey(), AtomicCommand(try Self.readCommand(from: &reader)))
+        case .commands:
+            let commands = try reader.readList(Self.readCommand)
+            self = .commands(commands, isTransaction: try reader.readBool())
+        case .subscription: self = .subscription(try reader.decode(limit: limit))
         case .trackedGet:
             self = .trackedGet(try reader.readKey(), atLeast: try reader.readOptionalVersion())
         case .invalidations: self = .invalidations(after: try reader.readUInt())
@@ -197,6 +207,12 @@ extension Request {
         case .stopCheck: self = .stopCheck(try reader.decode(limit: limit))
         }
         for _ in opcode.elementCount..<count { try reader.skip() }
+    }
+
+    private static func readCommand(from reader: inout MsgpackReader) throws(MsgpackError)
+        -> [[UInt8]]
+    {
+        try reader.readList { (reader) throws(MsgpackError) in try reader.readBytes() }
     }
 
     private static func readSet(from reader: inout MsgpackReader) throws(MsgpackError) -> Request {

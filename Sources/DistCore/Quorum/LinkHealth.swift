@@ -1,36 +1,36 @@
-import GrepvineDistCore
-
 /// Whether a node answers the client (docs/design/client.md). It depends on pings and connection
 /// attempts instead of calls, which may be cancelled before they time out.
-struct LinkHealth {
+package struct LinkHealth {
     /// The interval between pings, and the shorter one while the node coordinates calls.
-    static let pingInterval = Duration.milliseconds(500)
+    package static let pingInterval = Duration.milliseconds(500)
     static let activePingInterval = Duration.milliseconds(100)
 
     /// The start of the earliest ping or connection attempt since which the node has sent nothing.
-    private(set) var silentSince: Instant?
-    private(set) var nextPing = Instant.distantFuture
+    package private(set) var silentSince: Instant?
+    package private(set) var nextPing = Instant.distantFuture
     /// Whether a ping, a connection attempt or a replica request is overdue.
-    var isUnresponsive = false
+    package var isUnresponsive = false
     /// Whether most of the other connected members suspect the node or have declared it dead.
-    var isSuspected = false
+    package var isSuspected = false
+
+    package init() {}
 
     /// Whether calls go to the node only if no other can take them.
-    var isAvoided: Bool { isUnresponsive || isSuspected }
+    package var isAvoided: Bool { isUnresponsive || isSuspected }
 
-    func silence(at now: Instant) -> Duration { silentSince.map { now - $0 } ?? .zero }
+    package func silence(at now: Instant) -> Duration { silentSince.map { now - $0 } ?? .zero }
 
     /// Records a ping or a connection attempt.
-    mutating func recordProbe(at now: Instant) {
+    package mutating func recordProbe(at now: Instant) {
         (silentSince, nextPing) = (silentSince ?? now, now + Self.pingInterval)
     }
 
-    mutating func recordCall(at now: Instant) {
+    package mutating func recordCall(at now: Instant) {
         nextPing = min(nextPing, now + Self.activePingInterval)
     }
 
-    mutating func recordInput() { (silentSince, isUnresponsive) = (nil, false) }
+    package mutating func recordInput() { (silentSince, isUnresponsive) = (nil, false) }
 
     /// Records that a connection or attempt has ended. A hung node stays unresponsive.
-    mutating func recordClose() { if !isUnresponsive { silentSince = nil } }
+    package mutating func recordClose() { if !isUnresponsive { silentSince = nil } }
 }

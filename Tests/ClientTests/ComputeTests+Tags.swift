@@ -1,0 +1,153 @@
+import Testing
+
+@testable import GrepvineClient
+
+/// Tags, and calls for many keys.
+extension ComputeTests {
+    private func read(_ client: Client, _ key: String, _ tags: [String], else value: Int?)
+        async throws -> Int?
+    {
+        try await client.getOrCompute(key, as: Int.self, notFoundTTL: .seconds(600), tags: tags) {
+            value
+        }
+    }
+
+    @Test("a tag invalidates its values and \"not found\" results, and no others")
+    func tags() async throws {
+        try await withClients { first, second in
+            let keys = [("a", ["x"], 1), ("b", ["x", "y"], 1), ("c", ["y"], 1), ("d", ["x"], nil)]
+            for (key, tags, value) in keys {
+                #expect(try await read(first, key, tags, else: value) == value)
+                #expect(try await read(second, key, tags.reversed(), else: 9) == value)
+            }
+            try await second.invalidate(tag: "x")
+            for (key, tags, _) in keys {
+                #expect(try await read(first, key, tags, else: 2) == (key == "c" ? 1 : 2))
+            }
+            #expect(try await second.get("a")?.text == "2")
+        }
+    }
+
+    @Test("a tag that is created again revives nothing")
+    func recreatedTag() async throws {
+        try await withClients { client, _ in
+            _ = try await read(client, "a", ["x"], else: 1)
+            try await client.invalidate(tag: "x")
+            _ = try await read(client, "b", ["x"], else: 1)
+            #expect(try await read(client, "a", ["x"], else: 2) == 2)
+        }
+    }
+
+    @Test(
+        "a tag invalidates a running computation, also for a later caller",
+        arguments: [false, true])
+    func tagDuringComputation(waitsForOld: Bool) async throws {
+        try await withClients { first, second in
+            let (old, new) = (Gated("old"), Gated("new"))
+            func call(_ work: Gated) -> Task<String, any Error> {
+                Task {
+                    try await first.getOrCompute("k", as: String.self, tags: ["x"], work.compute)
+                }
+            }
+            let early = call(old)
+            await old.starts.count(1)
+            try await second.invalidate(tag: "x")
+            let late = call(new)
+            if waitsForOld { old.gate.add(()) }
+            new.gate.add(())
+            #expect(try await late.value == "new")
+            old.gate.add(())
+            #expect(try await early.value == "old")
+            #expect(try await second.get("k", as: String.self) == "new")
+        }
+    }
+
+    @Test("a tag invalidates the near cache of another client")
+    func tagInNearCache() async throws {
+        try await withClients { first, _ in
+            var configuration = first.configuration
+            configuration.nearCache = GrepvineNearCacheConfiguration(maxBytes: 1 << 20)
+            try await withClient(configuration) { cached in
+                try await until {
+                    _ = try await read(cached, "k", ["x"], else: 1)
+                    return cached.nearCacheStatistics?.hits ?? 0 >= 6
+                }
+                try await first.invalidate(tag: "x")
+                try await until { try await read(cached, "k", ["x"], else: 2) == 2 }
+            }
+        }
+    }
+
+    @Test("a batch computes what is missing, unreadable or invalidated in one call")
+    func batch() async throws {
+        try await withClients { client, _ in
+            let (numbers, calls) = (client.namespace("n", of: Int.self), Journal<[String]>())
+            func read(tags: [String]) async throws -> [GrepvineKey: Int] {
+                try await numbers.getOrCompute(["1", "2", "3", "2", "none"], tags: tags) {
+                    missing in
+                    calls.add(missing)
+                    return missing.reduce(into: ["unasked": 0]) { $0[$1] = Int($1) }
+                }
+            }
+            try await numbers.set("1", 1)
+            try await client.set("n:3", "text")
+            for tags in [[], [], ["x"], ["x"]] {
+                #expect(try await read(tags: tags) == ["1": 1, "2": 2, "3": 3])
+            }
+            #expect(try await numbers.getOrCompute("2", tags: ["x"]) { 0 } == 2)
+            try await client.invalidate(tag: "x")
+            _ = try await read(tags: ["x"])
+            let all = ["1", "2", "3", "none"]
+            #expect(calls.all == [["2", "3", "none"], ["none"], all, ["none"], all])
+            #expect(try await numbers.get("unasked") == nil)
+        }
+    }
+
+    @Test("a batch stores no result whose key has changed (C7)", arguments: [0, 1500])
+    func changedInBatch(milliseconds: Int) async throws {
+        try await withClients { first, second in
+            let keys = ["deleted", "set", "same"]
+            let values = try await first.getOrCompute(keys, as: Int.self) { missing in
+                try await Task.sleep(for: .milliseconds(milliseconds))
+                try await second.delete("deleted")
+                try await second.set("set", json: 2)
+                return missing.reduce(into: [:]) { $0[$1] = 1 }
+            }
+            #expect(values.count == 3)
+            #expect(try await second.get(keys, as: Int.self) == ["set": 2, "same": 1])
+        }
+    }
+
+    @Test("a batch stores its result although a later one has begun")
+    func overlappingBatches() async throws {
+        try await withClients { first, second in
+            let (started, gate) = (Journal<Void>(), Journal<Void>())
+            var later: Task<[GrepvineKey: Int], any Error>?
+            _ = try await first.getOrCompute(["k"], as: Int.self) { missing in
+                try await Task.sleep(for: .milliseconds(600))
+                later = Task {
+                    try await second.getOrCompute(["k"], as: Int.self) { _ in
+                        started.add(())
+                        await gate.count(1)
+                        return [:]
+                    }
+                }
+                await started.count(1)
+                return [missing[0]: 1]
+            }
+            #expect(try await first.get("k", as: Int.self) == 1)
+            gate.add(())
+            _ = try await later?.value
+        }
+    }
+
+    @Test("a batch is computed while the cluster is down")
+    func batchDuringOutage() async throws {
+        try await withClient(ClientConfiguration(seeds: [FakeCluster.deadAddress()])) { client in
+            let values = try await client.getOrCompute(["a"], as: Int.self, tags: ["x"]) {
+                [$0[0]: 1]
+            }
+            #expect(values == ["a": 1])
+        }
+    }
+}
