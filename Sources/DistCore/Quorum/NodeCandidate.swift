@@ -1,4 +1,4 @@
-/// What a client knows about a node that could take a call (docs/design/client.md). The Swift
+/// A client's view of a node that could take a call (docs/design/client.md). The Swift
 /// client and the simulator choose among these in the same way.
 package struct NodeCandidate {
     package enum Connection: Equatable {

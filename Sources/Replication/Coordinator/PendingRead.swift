@@ -39,7 +39,7 @@ package struct PendingRead {
         case writeConflict(UInt64)
     }
 
-    /// What continues when a read for `Purpose.zone` has ended, whatever its outcome.
+    /// The reply or transaction that waits until a read for `Purpose.zone` succeeds or fails.
     package enum ZoneWaiter {
         case reply(Response, RequestID)
         case transaction(UInt64)

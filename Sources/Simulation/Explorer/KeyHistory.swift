@@ -54,8 +54,8 @@ struct KeyHistory {
         }
     }
 
-    /// Appends with unknown outcomes would multiply the states by the number of their orders. Those
-    /// that nobody has seen are interchangeable, and the others must produce what was seen.
+    /// Searches for a valid order. Writes with unknown outcomes are interchangeable if no reply
+    /// contains their letters. Any other such append must produce a prefix of a reply's value.
     private func search(from state: State, _ sightings: [[[UInt8]]?], _ visited: inout Set<State>)
         -> Bool
     {
