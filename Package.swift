@@ -125,7 +125,11 @@ let package = Package(
         library(
             "Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"], with: clientInlining),
         library(
-            "Scan", ["GrepvineDistCore", "GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
+            "Scan",
+            [
+                "GrepvineDistCore", "GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage",
+                "CVectors",
+            ]),
         library(
             "Reports",
             [

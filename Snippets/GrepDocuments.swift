@@ -24,6 +24,10 @@ try await withClient(configuration) { client in
     (errors.order, errors.limit) = (.newestFirst, 20)
     for try await hit in client.grep(errors).hits { print(hit.time, hit.key) }
 
+    errors.timeField = "ts"
+    errors.fields = ["status", "user.id"]
+    for try await hit in client.grep(errors).hits { print(hit.time, hit.lines[0].text) }
+
     var paged = GrepQuery("timeout")
     paged.limit = 100
     var cursor: String?

@@ -1,5 +1,7 @@
 #include "CTeddy.h"
 
+#include <string.h>
+
 #define INLINE static inline __attribute__((always_inline))
 
 void grepvine_teddy_init(grepvine_teddy *teddy, const uint8_t *tables, uint8_t length) {
@@ -19,7 +21,11 @@ INLINE int starts_with_sequence(const grepvine_teddy *teddy, const uint8_t *text
     uint8_t alive = 0xff;
     for (long offset = 0; alive && offset < count; offset++) {
         alive &= teddy->accepting[offset * 256 + text[offset]];
-        if (alive & teddy->ending[offset]) return 1;
+        if (!(alive & teddy->ending[offset])) continue;
+        if (!teddy->ends_word || text[0] >= 0x80 || offset + 1 == count) return 1;
+        uint8_t next = text[offset + 1];
+        if ((uint8_t)((next | 0x20) - 'a') >= 26 && (uint8_t)(next - '0') >= 10) return 1;
+        alive &= ~teddy->ending[offset];
     }
     return 0;
 }
@@ -104,4 +110,32 @@ long grepvine_teddy_find(const grepvine_teddy *teddy, const void *text, long cou
     if (HAS_VECTORS) return find_with_vectors(teddy, text, count);
 #endif
     return find_bytewise(teddy, text, 0, count);
+}
+
+long grepvine_teddy_find_record(
+    const grepvine_teddy *teddy, grepvine_record_layout layout, const void *log, long start,
+    long end, const void *memo, uint8_t max_entry) {
+    while (start < end) {
+        const uint8_t *record = (const uint8_t *)log + start;
+        uint32_t length;
+        uint16_t key_length, flags;
+        memcpy(&length, record + layout.value_length, 4);
+        memcpy(&key_length, record + layout.key_length, 2);
+        memcpy(&flags, record + layout.flags, 2);
+        if (flags & layout.other_flags || record[layout.type] >= layout.first_other_type) break;
+        if (memo) {
+            const uint8_t *byte = (const uint8_t *)memo + start / 128;
+            uint8_t entries = __atomic_load_n(byte, __ATOMIC_RELAXED);
+            if ((uint8_t)((entries >> (start >> 4 & 6) & 3) - 1) >= max_entry) break;
+        }
+        long value = layout.header_size + key_length + (flags & layout.expiry_flag ? 8 : 0);
+        // The distance lets memory deliver at its full rate while the values are searched.
+        for (int line = 0; line < 4; line++) __builtin_prefetch(record + 4096 + 64 * line);
+        for (long ahead = 256; ahead + 64 < length && ahead < 2048; ahead += 64) {
+            __builtin_prefetch(record + 4096 + ahead);
+        }
+        if (grepvine_teddy_find(teddy, record + value, length) < length) break;
+        start += (value + length + 8) & ~7L;
+    }
+    return start;
 }

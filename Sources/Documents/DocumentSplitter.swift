@@ -60,7 +60,7 @@ package struct DocumentSplitter: Sendable {
     ///   - offset: The position of the first byte in a larger input; it must start a line.
     ///   - line: The number of the first line.
     ///   - acceptsArrays: False if the input is known to be NDJSON.
-    ///   - isText: Whether every line is a document, even if blank, with all bytes before its LF.
+    ///   - isText: Whether every line is a document, even if blank, with all bytes before its end.
     package init(
         maxDocumentSize: Int, offset: UInt64 = 0, line: Int = 1, acceptsArrays: Bool = true,
         isText: Bool = false
@@ -249,6 +249,11 @@ package struct DocumentSplitter: Sendable {
             while length > 0, current.documents.bytes[start + length - 1].isJSONWhitespace {
                 length -= 1
             }
+        }
+        if isText, endsLine, (1...maxDocumentSize + 1).contains(length),
+            current.documents.bytes[start + length - 1] == UInt8(ascii: "\r")
+        {
+            length -= 1
         }
         if length > maxDocumentSize {
             reject(

@@ -72,7 +72,7 @@ package struct GrepJSONLinesEncoder {
                 let key = hit.key(in: bytes)
                 if includesVersions { versionMember = Array(#","version":"\#(hit.version)""#.utf8) }
                 if includesTimes {
-                    timeMember = Array(#","time":"\#(hit.version.clock.wall.rfc3339)""#.utf8)
+                    timeMember = Array(#","time":"\#(hit.time.rfc3339)""#.utf8)
                 }
                 if hit.totals.encodings != encodings { setEncodings(hit.totals.encodings) }
                 switch output {
@@ -201,6 +201,7 @@ package struct GrepJSONLinesEncoder {
             json.member("bytes_searched", summary.bytesSearched)
             json.member("unreadable_values", summary.unreadableValues)
             json.member("untested_values", summary.untestedValues)
+            if summary.untimedValues > 0 { json.member("untimed_values", summary.untimedValues) }
             if grouping != nil { json.member("ungrouped", summary.ungrouped) }
             json.member("elapsed_ms", elapsed.wholeMilliseconds)
         }

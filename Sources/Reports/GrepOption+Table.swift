@@ -5,7 +5,8 @@ extension GrepOption {
     /// All options. The command line applies them in this order, so `-B` overrides `-C`.
     package static let table: [GrepOption] = [
         prefix, glob, database, contentType, jsonPath, and, not, newerThan, olderThan, sort,
-        sortReverse, timestamps, total, countBy, fixed, ignoreCase, word, invert, count, files, raw,
+        sortReverse, timeField, timestamps, fields, total, countBy, fixed, ignoreCase, word, invert,
+        count, files, raw,
         keyNames, unreadable, context, before, after, maxCount, limit, maxBytes, maxReplyBytes,
         cursor, consistency, atLeast, timeout,
     ]
@@ -53,18 +54,26 @@ extension GrepOption {
         "Search only documents written before this time: an age such as 2d, or RFC 3339.")
     package static let sort = GrepOption(
         "sort", flag: Spelling("sort", lastWins: true), .output,
-        choice(["path": GrepQuery.Order.key, "modified": .oldestFirst, "none": .key]) {
-            $0.order = $1
-        },
-        "Sort by key, which is the default, or by the time of the last write, oldest first.")
+        order(["path": .key, "time": .oldestFirst, "modified": .oldestFirst, "none": .key]),
+        "Sort by key, which is the default, or by time, oldest first: that of the time field, or"
+            + " else of the last write.")
     package static let sortReverse = GrepOption(
         "sortr", flag: Spelling("sortr", lastWins: true), .output,
-        choice(["modified": GrepQuery.Order.newestFirst]) { $0.order = $1 },
-        "Sort by the time of the last write, newest first.")
+        order(["time": .newestFirst, "modified": .newestFirst]), "Sort by time, newest first.")
+    package static let timeField = GrepOption(
+        "timefield", flag: "time-field", mcp: "time_field", .output,
+        .text(.any("PATH")) { $0.timeField = $1 },
+        "Use this member, in RFC 3339 or Unix time, instead of the time of the write: for the"
+            + " order, the bounds, intervals and timestamps. Records without it are only counted.")
+    package static let fields = GrepOption(
+        "fields", flag: "fields", mcp: "fields", .output, isRepeatable: true,
+        .text(.any("FIELDS")) { $0.fields += splitFields($1) },
+        "Show one JSON object for each record, with only these members, such as"
+            + " 'status,user.id'. Each may be a JSON path.")
     package static let timestamps = GrepOption(
         "timestamps", flag: "timestamps", mcp: "timestamps", .output,
         .flag { $0.includesTimes = true },
-        "Show the time of each document's last write, in UTC.")
+        "Show each document's time in UTC: that of the time field, or else of the last write.")
     package static let total = GrepOption(
         "total", flag: Spelling("total", note: "Counts documents with -l, matches with -o."),
         mcp: "total", .output, .flag { $0.query.grouping = .total },
@@ -219,6 +228,30 @@ extension GrepOption {
         return parsed(
             .choice(words), words.alternatives,
             { text in values.first { $0.key == text.lowercased() }?.value }, set)
+    }
+
+    private static func order(_ values: KeyValuePairs<String, GrepQuery.Order>) -> Kind {
+        choice(values) { $0.order = $1 }
+    }
+
+    /// Splits a list of fields at the commas that are outside brackets.
+    private static func splitFields(_ text: String) -> [String] {
+        var (fields, depth, quote, isEscaped) = ([""], 0, Character?.none, false)
+        for character in text {
+            if let open = quote {
+                if character == open, !isEscaped { quote = nil }
+                isEscaped = character == "\\" && !isEscaped
+            } else if character == ",", depth == 0 {
+                fields.append("")
+                continue
+            } else if character == "[" || character == "]" {
+                depth += character == "[" ? 1 : -1
+            } else if depth > 0, character == "'" || character == "\"" {
+                quote = character
+            }
+            if character != " " || fields.last != "" { fields[fields.count - 1].append(character) }
+        }
+        return fields
     }
 
     private static func bound(

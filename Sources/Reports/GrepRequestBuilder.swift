@@ -8,6 +8,8 @@ package struct GrepRequestBuilder {
     package var timeout: Duration?
     package var includesTimes = false
     private let hasPattern: Bool
+    /// Whether the order was given as `modified`, which a time field would contradict.
+    private var sortsByWrite = false
     private var seenOptions: [GrepOption] = []
 
     package init() { hasPattern = false }
@@ -58,6 +60,12 @@ package struct GrepRequestBuilder {
                 guard let expected = error.expected else { throw error }
                 throw GrepOptionError("\(option.name) \(error.message)", expected: expected)
             }
+            if option === GrepOption.sort || option === GrepOption.sortReverse {
+                sortsByWrite = text.lowercased() == "modified"
+            }
+            if sortsByWrite, query.timeField != nil {
+                throw GrepOptionError("a time field needs the order 'time' instead of 'modified'")
+            }
         }
     }
 
@@ -90,7 +98,7 @@ package struct GrepRequestBuilder {
             throw GrepOptionError("\(one.name) and \(other.name) are mutually exclusive")
         }
         if let problem = query.targetProblem { throw GrepOptionError(problem) }
-        guard hasPattern || testsContent || query.grouping != nil else {
+        guard hasPattern || testsContent || query.grouping != nil || !query.fields.isEmpty else {
             throw GrepOptionError("pattern is required")
         }
         if let problem = query.filter.sizeProblem { throw GrepOptionError(problem) }

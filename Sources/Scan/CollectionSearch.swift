@@ -132,7 +132,12 @@ struct CollectionSearch {
             if query.output == .keysWithoutMatch, entry.value?.exceedsTranscodingLimit == true {
                 hit.encodings.insert(.oversized)
             }
-            let passes = passes(entry, &matcher)
+            var passes = passes(entry, &matcher)
+            if passes == true, !query.fields.isEmpty, reader.type != .hash,
+                object(of: document(of: entry), &matcher) == nil
+            {
+                passes = nil
+            }
             if passes == nil, !encodings.isUnreadable { hit.encodings.insert(.untested) }
             guard passes == true else { continue }
             hasElements = true
@@ -194,18 +199,32 @@ struct CollectionSearch {
     private mutating func passesAsWhole(
         _ matcher: inout LineMatcher, _ locator: inout RecordLocator, _ count: ([UInt8]?) -> Void
     ) -> Bool {
-        let passes: Bool?
+        var passes: Bool?
         if reader.type == .hash {
             guard meetsConditions(&matcher, &locator) else { return false }
-            guard query.filter.jsonPath != nil || countsValues else { return true }
+            guard query.filter.jsonPath != nil || countsValues || !query.fields.isEmpty else {
+                return true
+            }
             let document = documentOfHash(&matcher, &locator)
             passes = matcher.testPath(on: document, isFields: true)
             if passes == true, countsValues { count(document) }
+            if passes == true, !query.fields.isEmpty {
+                let object = object(of: document, &matcher)
+                (hit.matchingLines, selected) = (1, [])
+                block = object.map(JSONProjection.block) ?? []
+                if object == nil { passes = nil }
+            }
         } else {
             passes = !query.options.selectsWholeKeys || allPass(&matcher, &locator) ? true : nil
         }
         if passes == nil { hit.encodings.insert(.untested) }
         return passes == true
+    }
+
+    /// Returns the query's fields of a hash or an element; nil if it is not a document.
+    private func object(of document: [UInt8]?, _ matcher: inout LineMatcher) -> [UInt8]? {
+        let isFields = reader.type == .hash || reader.type == .stream
+        return document?.withUnsafeBytes { matcher.projection?.object(of: $0, isFields: isFields) }
     }
 
     private mutating func allPass(_ matcher: inout LineMatcher, _ locator: inout RecordLocator)
@@ -275,6 +294,14 @@ struct CollectionSearch {
                 guard !matcher.isStopped else { return false }
                 let entry = entry(element, of: decoded)
                 guard isMatch || passes(entry, &matcher) == true else { continue }
+                if !query.fields.isEmpty, let object = object(of: document(of: entry), &matcher) {
+                    let offset = part.offset + element.offset
+                    block += HitLineCodec.encode([
+                        .init(number: number, offset: offset, text: object, isMatch: true)
+                    ])
+                    if block.count > Self.maxSelectedBytes { return true }
+                    continue
+                }
                 let text = text(of: entry, &matcher)?.text
                 let lines = text?.bytes ?? decoded.lines(of: element)
                 // As in a string, trailing context that matches is marked but not counted.

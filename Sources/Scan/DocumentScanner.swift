@@ -12,6 +12,10 @@ struct MatchedDocument {
     let lineCount: Int
     /// The forms of a string to search again for its hit; nil if the stored bytes suffice.
     var forms: ValueForms?
+    /// Whether the value is a single line, which the query selects as it is stored.
+    var isOneLine = false
+    /// See `GrepQuery.Order.rank`. `DocumentScanner.place` sets it.
+    var rank: UInt64 = 0
 }
 
 /// Decides which records match a query, and accounts for the work (rule G3). Collections are not
@@ -29,8 +33,10 @@ struct DocumentScanner {
     /// A fast scanner for bytes that every matching element contains, or nil if collections have to
     /// be decoded first.
     private var elementPrefilter: Prefilter?
-    /// The matcher's prefilter, if the search is for values that it can rule out.
-    private(set) var prefilter: Prefilter?
+    private var screen: ValueScreen
+    /// Whether the pattern is matched against the values.
+    private let usesScreen: Bool
+    private var times: RecordTimeReader?
     private var collections = CollectionCandidates()
     private var locator: RecordLocator
     var work = SearchStats()
@@ -51,15 +57,20 @@ struct DocumentScanner {
     let decodesValues: Bool
     /// Whether the results are the same for any value.
     private let ignoresValues: Bool
-    private let ignoresEscapedQuotes: Bool
+    /// Whether a match has the exact number of selected lines, up to `maxLines`.
+    let countsLines: Bool
+    /// The share of the stored partitions that the search covers.
+    let ownedShare: Double
+    /// Whether a NUL byte is an ordinary one.
+    private let isText: Bool
+    private let needsMatches: Bool
     private let target: GrepQuery.Target
-    private let requiresMatchingLine: Bool
+    let requiresMatchingLine: Bool
     private let hasFilter: Bool
-    private let isUnfiltered: Bool
+    private let hasFields: Bool
+    private let hasTimeField: Bool
     private let maxBytes: UInt64
     private let maxLines: Int
-    /// While most strings match, `rulesOut` would only search them a second time.
-    private var consecutiveMatches = 0
     private var bytesUntilPoll = Self.pollInterval
     /// The bytes that an inspected record counts towards the next poll, in addition to its size.
     private let pathCost: Int
@@ -67,7 +78,7 @@ struct DocumentScanner {
     var bytesUntilLong = Int.max
     /// The first values that were searched, until the matcher has adapted to them.
     private var sample = ByteSample()
-    private(set) var isSampling: Bool
+    private var isSampling: Bool
 
     /// The number of bytes visited between checks of the deadline.
     private static let pollInterval = 128 << 10
@@ -78,34 +89,41 @@ struct DocumentScanner {
     init(_ task: SearchTask, isHelper: Bool = false) throws(PatternError) {
         self.task = task
         scope = SearchScope(task)
-        isUnfiltered = scope.isUnfiltered
+        ownedShare = Double(task.partitions.count) / Double(max(1, task.storedPartitions))
         let counter = try HitCounter(task.query, seed: task.hashSeed)
         (order, self.counter) = (MatchOrder(task.query), counter)
-        matcher = try LineMatcher(task.query, maxHitBytes: HitList.maxHitBytes)
+        matcher =
+            if let compiled = task.compiled { compiled.matcher } else {
+                try CompiledQuery(task.query).matcher
+            }
         requiresMatchingLine = task.query.requiresMatchingLine
         countsChunksWhenSearched =
             task.query.limit != nil || !requiresMatchingLine || !task.query.filter.patterns.isEmpty
         hasFilter = task.query.filter.examinesContent
+        (hasFields, hasTimeField) = (!task.query.fields.isEmpty, task.query.timeField != nil)
         (decodesValues, target) = (task.query.decodesValues, task.query.target)
         ignoresValues =
             task.query.target == .keys
             || task.query.selectsEveryDocument && !task.query.decodesValues
                 && task.query.binary == .text
         seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
-        ignoresEscapedQuotes = matcher.ignoresEscapedQuotes
+        (screen, needsMatches) = (matcher.screen, matcher.needsMatches)
+        (times, isText) = (try RecordTimeReader(task), task.query.binary == .text)
         let isCostly = [matcher.hasCostlyPath, counter.hasCostlyPath].contains(true)
         pathCost = isCostly ? Self.pollInterval / 16 : 0
         elementPrefilter = matcher.elementPrefilter
-        prefilter = ignoresValues || target == .unreadableValues ? nil : matcher.prefilter
+        usesScreen = !ignoresValues && target != .unreadableValues
         isSampling = !task.query.selectsEveryDocument
         locator = RecordLocator(task.snapshot, copiesDictionaries: isHelper)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
         let output = task.query.output
+        countsLines = requiresMatchingLine || isText && output != .keysWithoutMatch
         countsInPlace =
-            task.query.sumsAtOwners && task.query.binary == .text
-            && [.lineCounts, .keys].contains(output)
-        maxLines =
-            output == .lineCounts && !counter.readsValues ? task.query.limitPerDocument ?? .max : 1
+            task.query.sumsAtOwners && isText
+            && (counter.readsLines || output == .lineCounts || output == .keys)
+        maxLines = min(
+            output == .lineCounts && !counter.readsValues ? .max : 1,
+            task.query.limitPerDocument ?? .max)
     }
 
     /// The state that a helper takes from the search's scanner.
@@ -151,10 +169,14 @@ struct DocumentScanner {
 
     var isTableFull: Bool { mutating get { counter.table.memory > maxTableBytes } }
 
+    /// Counts the bytes that a sweep has ruled out. They may belong to any user.
+    mutating func count(swept bytes: Int) {
+        if task.query.scope == nil { work.scannedBytes += UInt64(bytes) }
+    }
+
     /// Returns whether the search covers a live record of its partitions. The value is not read.
-    @inline(__always)
+    @inline(never)
     mutating func covers(_ record: RecordView, of segment: borrowing SegmentSnapshot) -> Bool {
-        if isUnfiltered, record.isUncompressedString, !record.expires { return true }
         if segment.isCold, record.isCorruptSentinel { corruptScannedSegment = segment.serial }
         return seeksChunks && record.contentType == .chunk
             ? coversChunk(record) : scope.contains(record)
@@ -170,37 +192,43 @@ struct DocumentScanner {
         return key.starts(with: task.query.keyPrefix) && task.query.scope?.contains(key) != false
     }
 
-    /// The fast path of `inspect`, for a string in memory. Returns true, and counts the
-    /// string as searched, if the prefilter finds nothing in it.
-    @inline(__always)
-    mutating func rulesOut(
-        _ record: RecordView, of segment: borrowing SegmentSnapshot, forms: ValueForms
-    ) -> Bool {
-        guard consecutiveMatches < 2, !segment.isCold, record.isUncompressedString,
-            work.scannedBytes < maxBytes
-        else {
-            return false
+    /// Returns the screen for the next records; nil if every record must be inspected.
+    ///
+    /// The matcher chooses its prefilter here, once enough has been searched.
+    mutating func nextScreen() -> ValueScreen? {
+        if isSampling, work.scannedBytes >= Self.bytesBeforeAdapting, sample.isFull {
+            matcher.adapt(to: sample)
+            (screen, sample, isSampling) = (matcher.screen, ByteSample(), false)
         }
-        let value = UnsafeRawBufferPointer(
-            start: record.start + record.valueStart, count: record.valueLength)
-        guard prefilter?.rulesOut(value, forms: forms) == true else { return false }
-        work.scannedBytes &+= UInt64(truncatingIfNeeded: record.originalSize)
-        work.documents &+= 1
-        consecutiveMatches = 0
-        if isSampling { learn(from: value) }
-        return true
+        return usesScreen && work.scannedBytes < maxBytes ? screen : nil
     }
 
-    /// Searches a record that the search covers. The result is meaningless if `hasEnded`.
-    ///
-    /// - Parameters:
-    ///   - forms: The forms of the value, if they are known.
-    ///   - slices: The only ranges of the value that may hold a matching line, or nil to search
-    ///     the entire value.
+    /// Whether values in which the pattern has no match are of interest.
+    var inspectsMisses: Bool { mutating get { !requiresMatchingLine || isSampling } }
+
+    /// Searches a candidate. The result is meaningless if `hasEnded`.
+    @inline(__always)
+    mutating func inspect(_ candidate: Candidate, of segment: borrowing SegmentSnapshot)
+        -> MatchedDocument?
+    {
+        // A screened record is a string in memory that is not encoded, and within the budget.
+        guard candidate.screen == screen.identity, !isSampling, let forms = candidate.forms else {
+            return inspect(candidate, of: segment, slices: nil)
+        }
+        let record = candidate.record
+        bytesUntilPoll &-= pathCost
+        work.scannedBytes &+= UInt64(truncatingIfNeeded: record.size)
+        work.documents &+= 1
+        return inspectString(record, record.inlineValue, forms, candidate.first, nil)
+    }
+
+    /// - Parameter slices: The only ranges of the value that may hold a matching line, or nil to
+    ///   search the entire value.
+    @inline(never)
     mutating func inspect(
-        _ record: RecordView, of segment: borrowing SegmentSnapshot, forms: ValueForms? = nil,
-        slices: [Range<Int>]? = nil
+        _ candidate: Candidate, of segment: borrowing SegmentSnapshot, slices: [Range<Int>]?
     ) -> MatchedDocument? {
+        let record = candidate.record
         guard hasBudgetLeft(), verifyIntegrity(record, of: segment) else { return nil }
         bytesUntilPoll -= pathCost
         if target == .keys { return inspectKey(of: record) }
@@ -209,40 +237,131 @@ struct DocumentScanner {
             if !record.holdsElements { work.documents += 1 }
             return MatchedDocument(record: record, lineCount: 1)
         }
-        if target == .unreadableValues, let forms, forms != .encoded { return nil }
+        if target == .unreadableValues, let forms = candidate.forms, forms != .encoded {
+            return nil
+        }
         guard let original = locator.original(of: record) else { return nil }
-        let forms = decodesValues ? forms ?? probe(original) : .plain
+        let forms = decodesValues ? candidate.forms ?? probe(original) : .plain
         let value = original.value
         if target == .unreadableValues, forms != .encoded { return nil }
         if record.holdsElements { return inspectElements(record, value, forms) }
         work.documents += 1
-        if forms != .plain, forms != .quoted || !ignoresEscapedQuotes,
-            needsDecoding(value, forms, slices)
+        if forms == .encoded {
+            return needsDecoding(value, slices)
+                ? MatchedDocument(record: record, lineCount: 1, forms: forms) : nil
+        }
+        if isSampling { sample.add(value) }
+        // The offset of another prefilter's candidate says nothing about those of this one.
+        var first = candidate.first
+        if case .possible? = first, candidate.screen != screen.identity {
+            first = slices == nil ? screen.firstMatch(in: value, forms) : .possible(0)
+        }
+        return inspectString(record, value, forms, first, slices)
+    }
+
+    /// - Parameter first: The result of the screen.
+    @inline(__always)
+    private mutating func inspectString(
+        _ record: RecordView, _ value: UnsafeRawBufferPointer, _ forms: ValueForms,
+        _ first: FirstMatch?, _ slices: [Range<Int>]?
+    ) -> MatchedDocument? {
+        if first == nil, requiresMatchingLine { return nil }
+        let isOneLine = isText && slices == nil && LineMatcher.isOneLine(value)
+        let isMatch: Bool? =
+            switch first {
+            case _ where !isOneLine: nil
+            case nil, .absent?: false
+            case .at?: true
+            case let first?: matcher.count(in: value, upTo: 1, first: first) > 0
+            }
+        if forms != .plain, first != nil,
+            isMatch == false ? screen.mayHideMatches(forms) : mayChangeMatches(forms, isMatch),
+            hasOtherSpelling(value, slices, isMatch: isMatch)
         {
             return MatchedDocument(record: record, lineCount: 1, forms: forms)
         }
-        if forms == .encoded { return nil }
-        if isSampling { learn(from: value) }
         var untested: MatchedDocument {
             MatchedDocument(record: record, lineCount: 1, forms: .plain)
         }
-        guard requiresMatchingLine else {
+        guard countsLines else {
             guard let isHit = matcher.selects(value) else { return untested }
             return isHit ? MatchedDocument(record: record, lineCount: 1) : nil
         }
         let lineCount =
-            if let slices { countLines(in: slices, of: value) } else {
-                matcher.count(in: value, upTo: maxLines)
+            if let isMatch {
+                isMatch == requiresMatchingLine ? min(1, maxLines) : 0
+            } else if !requiresMatchingLine {
+                matcher.countOthers(in: value, upTo: maxLines)
+            } else if let slices { countLines(in: slices, of: value) } else {
+                matcher.count(in: value, upTo: maxLines, first: first ?? .absent)
             }
-        consecutiveMatches = lineCount > 0 ? consecutiveMatches + 1 : 0
         guard lineCount > 0 else { return nil }
         if hasFilter {
             guard let passes = matcher.passesFilter(value) else { return untested }
             guard passes else { return nil }
         }
-        guard countsInPlace else { return MatchedDocument(record: record, lineCount: lineCount) }
-        counter.add(record, value: value, count: lineCount)
+        guard countsInPlace, isOneLine || !counter.readsLines else {
+            return MatchedDocument(record: record, lineCount: lineCount, isOneLine: isOneLine)
+        }
+        count(record, value, lines: lineCount)
         return nil
+    }
+
+    @inline(__always)
+    private mutating func count(_ record: RecordView, _ value: UnsafeRawBufferPointer, lines: Int) {
+        var time: RecordTime?
+        if hasTimeField {
+            time = times?.time(ofString: value)
+            guard let time else {
+                counter.table[.untimed] += 1
+                return
+            }
+            guard times?.admits(time) == true else { return }
+        }
+        guard counter.readsLines else {
+            return counter.add(record, value: value, at: time, count: lines)
+        }
+        counter.addMatches(inLine: value, &matcher)
+    }
+
+    /// Gives a match its rank. Returns nil if its time field puts it outside the search.
+    @inline(__always)
+    mutating func place(_ match: MatchedDocument) -> MatchedDocument? {
+        var match = match
+        guard hasTimeField else {
+            match.rank = order.rank(of: match.record)
+            return match
+        }
+        let time = times?.time(of: match.record, &locator)
+        match.rank = order.rank(of: match.record, at: time ?? task.query.order.firstTime)
+        let isInBounds = time.map { times?.admits($0) == true } ?? true
+        return isInBounds && scope.isAfterPositions(match.record, rank: match.rank) ? match : nil
+    }
+
+    /// Applies the query's fields and time field to the last of `hits`, which is that of `record`.
+    /// Returns false, and removes the hit, if it is not wanted.
+    mutating func finishHit(of record: RecordView, in hits: inout HitList) -> Bool {
+        guard hasTimeField || hasFields else { return true }
+        let isOneRecord = !record.holdsElements || record.contentType.unchunked == .hash
+        let time = times?.time(of: record, &locator)
+        // A record's fields are one line, which the page that ended in the record has returned.
+        let wasReturned =
+            hasFields && isOneRecord && task.position?.key.bytes.elementsEqual(record.key) == true
+        guard !wasReturned, time.map({ times?.admits($0) == true }) != false else {
+            hits.removeLast()
+            return false
+        }
+        if hasFields, !record.holdsElements, let value = text(of: record) {
+            matcher.projection?.apply(toLastOf: &hits, value)
+        }
+        guard hasTimeField else { return true }
+        let totals = hits.entries[hits.count - 1].totals
+        if time == nil, totals.matchingLines > 0 {
+            let encodings = totals.encodings.intersection(.unreadable).union(.untimed)
+            hits.replaceLast(.init(matchingLines: 0, encodings: encodings), lines: [])
+        }
+        hits.setTimeOfLast(time ?? task.query.order.firstTime)
+        return true
     }
 
     private mutating func probe(_ record: RecordView) -> ValueForms {
@@ -272,21 +391,30 @@ struct DocumentScanner {
             ? MatchedDocument(record: record, lineCount: 1, forms: .plain) : nil
     }
 
-    /// Returns whether an encoded string may have a hit or is unreadable, or whether escapes hide a
-    /// match in another string.
+    /// Returns whether the escapes of a string may matter, if it matches or has several lines.
+    private mutating func mayChangeMatches(_ forms: ValueForms, _ isMatch: Bool?) -> Bool {
+        needsMatches ? screen.mayMoveMatches(forms) : isMatch == nil && screen.mayHideMatches(forms)
+    }
+
+    /// Returns whether escapes hide a match in a string, or move one.
     @inline(never)
-    private mutating func needsDecoding(
-        _ value: UnsafeRawBufferPointer, _ forms: ValueForms, _ slices: [Range<Int>]?
+    private mutating func hasOtherSpelling(
+        _ value: UnsafeRawBufferPointer, _ slices: [Range<Int>]?, isMatch: Bool?
     ) -> Bool {
-        if let slices {
-            if forms == .encoded, countLines(in: slices, of: value) > 0 { return true }
-            return slices.contains {
-                matcher.respell(.init(rebasing: value[$0]), isProbe: true) != nil
-            }
+        guard let slices else {
+            return matcher.respell(value, isProbe: true, isKnownMatch: isMatch) != nil
         }
-        guard forms == .encoded else {
-            return prefilter?.rulesOut(value, forms: forms) != true
-                && matcher.respell(value, isProbe: true) != nil
+        return slices.contains { matcher.respell(.init(rebasing: value[$0]), isProbe: true) != nil }
+    }
+
+    /// Returns whether an encoded string may have a hit or is unreadable.
+    @inline(never)
+    private mutating func needsDecoding(_ value: UnsafeRawBufferPointer, _ slices: [Range<Int>]?)
+        -> Bool
+    {
+        if let slices {
+            return countLines(in: slices, of: value) > 0
+                || hasOtherSpelling(value, slices, isMatch: nil)
         }
         if matcher.rulesOut(serialized: value) { return false }
         let decoded = DecodedValue(value)
@@ -325,16 +453,6 @@ struct DocumentScanner {
         return nil
     }
 
-    /// Samples a value, and lets the matcher choose its literals once enough has been searched.
-    @inline(never)
-    private mutating func learn(from value: UnsafeRawBufferPointer) {
-        sample.add(value)
-        guard work.scannedBytes >= Self.bytesBeforeAdapting, sample.isFull else { return }
-        matcher.adapt(to: sample)
-        if prefilter != nil { prefilter = matcher.prefilter }
-        (sample, isSampling) = (ByteSample(), false)
-    }
-
     @inline(__always)
     private mutating func verifyIntegrity(
         _ record: RecordView, of segment: borrowing SegmentSnapshot
@@ -348,8 +466,8 @@ struct DocumentScanner {
     /// after every chunk has been inspected.
     mutating func takeRoots() -> [MatchedDocument] {
         seeksChunks = false
-        return collections.takeRoots(in: scope, &locator).map {
-            MatchedDocument(record: $0, lineCount: 1)
+        return collections.takeRoots(in: scope, &locator).compactMap {
+            place(MatchedDocument(record: $0, lineCount: 1))
         }
     }
 

@@ -13,9 +13,12 @@ struct IndexScan {
     private let offsets: Range<Int>
     private var window: [IndexedDocument] = []
     private var position = 0
+    /// The number of the window's documents that the processor was told to load.
+    private var loaded = 0
     private var isWindowOpen = false
     private var windowSize: Int
-    /// The candidates that the prefilter has ruled out, less the others; nil after a sweep.
+    private var queue = CandidateQueue()
+    /// The candidates that the screen has ruled out, less the others; nil after a sweep.
     private var excessMisses: Int? = 0
 
     private static let maxWindowSize = 256
@@ -70,25 +73,23 @@ struct IndexScan {
         _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
         if !isWindowOpen {
-            if excessMisses ?? 0 > max(Self.maxWindowSize, index.documentCount / 128),
-                !scanner.isSampling
-            {
-                sweep(copy segment, &scanner, poll)
+            if excessMisses ?? 0 > max(Self.maxWindowSize, index.documentCount / 128) {
+                sweep(segment, &scanner, poll)
             }
             openWindow(in: segment, scanner.task.partitions)
         }
-        while position < window.count {
-            prefetch(position + Self.prefetchDistance, in: segment)
-            let document = window[position]
-            position += 1
-            guard !segment.isDead(at: Int(document.offset)) else { continue }
-            let record = segment.record(at: Int(document.offset))
-            if scanner.covers(record, of: segment) {
-                let match = inspect(record, document, of: segment, &scanner)
+        while true {
+            while let candidate = queue.popFirst() {
+                let match = inspect(candidate, of: segment, &scanner)
                 if scanner.hasEnded { return false }
-                if let match { matches.append(match) }
+                if let match = match.flatMap({ scanner.place($0) }) { matches.append(match) }
+                if scanner.isInterrupted(after: candidate.record.originalSize, poll) {
+                    return false
+                }
             }
-            if scanner.isInterrupted(after: record.originalSize, poll) { return false }
+            guard position < window.count else { break }
+            let passed = refill(from: segment, &scanner)
+            if scanner.isInterrupted(after: passed, poll) { return false }
         }
         isWindowOpen = false
         if segment.isCold {
@@ -99,25 +100,62 @@ struct IndexScan {
         return true
     }
 
+    /// Screens some more of the window. Returns the size of those that need no inspection.
+    private mutating func refill(
+        from segment: borrowing SegmentSnapshot, _ scanner: inout DocumentScanner
+    ) -> Int {
+        let (decodesValues, usesSlices) = (scanner.decodesValues, scanner.requiresMatchingLine)
+        let (window, matching) = (window, candidates.matching)
+        let (dead, isCold) = (segment.dead, segment.isCold)
+        var (next, loaded, blocks) = (position, loaded, 0)
+        // The ranges have only keys with the prefix, apart from chunks, which are not strings.
+        let isUnfiltered = scanner.scope.admitsWholePrefix
+        let passed = queue.refill(from: segment, &scanner, isUnfiltered: isUnfiltered) {
+            step, scanner in
+            while next < window.count, !step.isFull {
+                while loaded < min(window.count, next &+ Self.prefetchDistance) {
+                    let ahead = window[loaded]
+                    step.record(at: Int(ahead.offset)).prefetch(lines: ahead.attributes.cacheLines)
+                    loaded &+= 1
+                }
+                let (document, offset) = (window[next], Int(window[next].offset))
+                next &+= 1
+                guard !dead.contains(offset) else { continue }
+                let record = isCold ? segment.record(at: offset) : step.record(at: offset)
+                let forms = decodesValues ? document.attributes.forms : .plain
+                let isSliced =
+                    document.attributes.isSliced && usesSlices
+                    && (forms != .encoded || !matching.contains(Int(document.number)))
+                let isCovered = step.visit(
+                    record, forms: forms, slicedDocument: isSliced ? document.number : nil,
+                    of: segment, &scanner)
+                if isCovered, !isSliced { blocks &+= 1 }
+            }
+        }
+        if !scanner.inspectsMisses { excessMisses? += next - position - 2 * queue.count }
+        (position, self.loaded) = (next, loaded)
+        scanner.work.candidateBlocks += UInt64(blocks)
+        return passed
+    }
+
     private mutating func sweep(
-        _ segment: SegmentSnapshot, _ scanner: inout DocumentScanner, _ poll: () -> Bool
+        _ segment: borrowing SegmentSnapshot, _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) {
         excessMisses = nil
-        let share = Double(candidates.blocks.count) / Double(index.blockCount)
-        guard !index.hasCompressedValues, let sweep = SegmentSweep(segment, share: share, &scanner)
-        else { return }
         let before = candidates.blocks.count
+        let share = Double(before) / Double(index.blockCount)
+        guard let sweep = SegmentSweep(segment, share: share, &scanner) else { return }
         if !sweep.narrow(&candidates.blocks, of: index, poll) { excessMisses = 0 }
         // The documents that remain are counted when they are read.
         let removed = before - candidates.blocks.count
-        scanner.work.scannedBytes += UInt64(index.segmentBytes / index.blockCount * removed)
+        scanner.count(swept: index.segmentBytes / index.blockCount * removed)
     }
 
     private mutating func openWindow(
         in segment: borrowing SegmentSnapshot, _ partitions: PartitionSet
     ) {
         window.removeAll(keepingCapacity: true)
-        (position, isWindowOpen) = (0, true)
+        (position, loaded, isWindowOpen) = (0, 0, true)
         // A window lies within one range, so that all chunks are inspected before the first match.
         while window.isEmpty, var range = ranges.popLast() {
             index.takeDocuments(
@@ -133,40 +171,27 @@ struct IndexScan {
         windowSize =
             segment.isCold
             ? min(8 * windowSize, index.documentCount) : min(2 * windowSize, Self.maxWindowSize)
-        for position in 0..<Self.prefetchDistance { prefetch(position, in: segment) }
-    }
-
-    @inline(__always)
-    private func prefetch(_ position: Int, in segment: borrowing SegmentSnapshot) {
-        guard position < window.count else { return }
-        let document = window[position]
-        segment.prefetch(at: Int(document.offset), lines: document.attributes.cacheLines)
     }
 
     @inline(__always)
     private mutating func inspect(
-        _ record: RecordView, _ document: IndexedDocument, of segment: borrowing SegmentSnapshot,
+        _ candidate: Candidate, of segment: borrowing SegmentSnapshot,
         _ scanner: inout DocumentScanner
     ) -> MatchedDocument? {
-        let (forms, number) = (document.attributes.forms, Int(document.number))
-        let isEncoded = forms == .encoded && scanner.decodesValues
-        guard document.attributes.isSliced, scanner.task.query.requiresMatchingLine,
-            !isEncoded || !candidates.matching.contains(number)
-        else {
-            scanner.work.candidateBlocks += 1
-            let isMiss = scanner.rulesOut(record, of: segment, forms: forms)
-            excessMisses? += isMiss ? 1 : -1
-            return isMiss ? nil : scanner.inspect(record, of: segment, forms: forms)
+        guard let number = candidate.slicedDocument.map(Int.init) else {
+            return scanner.inspect(candidate, of: segment)
         }
-        let slices = candidateSlices(of: number, length: record.valueLength)
+        let slices = candidateSlices(of: number, length: candidate.record.valueLength)
         scanner.work.candidateBlocks += UInt64(slices?.count ?? 1)
         if slices?.isEmpty != true,
-            let match = scanner.inspect(record, of: segment, forms: forms, slices: slices)
+            let match = scanner.inspect(candidate, of: segment, slices: slices)
         {
             return match
         }
-        guard isEncoded, candidates.unreadable?.contains(number) == true else { return nil }
-        return MatchedDocument(record: record, lineCount: 0)
+        guard candidate.forms == .encoded, candidates.unreadable?.contains(number) == true else {
+            return nil
+        }
+        return MatchedDocument(record: candidate.record, lineCount: 0)
     }
 
     /// Returns the byte ranges of a document's candidate slices, or nil if the index is corrupt.

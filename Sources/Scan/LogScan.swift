@@ -3,26 +3,43 @@ import GrepvineSearch
 import GrepvineStorage
 
 /// The scan of a part of a segment without use of an index. It reads the records in log order, and
-/// searches only the values in the search's partitions and key range. While few of them pass the
-/// prefilter, a `SegmentSweep` skips the others.
+/// searches only the values in the search's partitions and key range. A `SegmentSweep` skips those
+/// that the prefilter rules out.
 ///
-/// A search with a limit needs only the matches with the lowest keys. Once the scan has enough of
-/// them, it skips the values of higher keys, and makes another pass if they are needed after all.
+/// A search with a limit needs only the first matches. Once the scan has enough of them, it drops
+/// the later ones, in key order without reading their values. It makes another pass if they are
+/// needed after all.
 struct LogScan {
+    /// The matches that one pass returns.
+    private struct Bounds {
+        /// The last match of the previous pass.
+        var lower: MatchedDocument?
+        /// The last match of this pass, once it has found enough.
+        var upper: MatchedDocument?
+
+        func contains(_ match: MatchedDocument, _ order: MatchOrder) -> Bool {
+            lower.map { order.precedes($0, match) } != false
+                && upper.map { order.precedes(match, $0) } != false
+        }
+
+        /// Tests a record whose value has not been read.
+        @inline(__always)
+        func mayContain(_ record: RecordView, _ order: MatchOrder) -> Bool {
+            lower == nil && upper == nil || !order.isByKey || record.contentType == .chunk
+                || contains(MatchedDocument(record: record, lineCount: 0), order)
+        }
+    }
+
     private let offsets: Range<Int>
     private var offset: Int
     /// The number of matches that a pass must return, if that many exist.
     private var wanted: Int
-    /// The last match of the previous pass.
-    private var lowerBound: RecordView?
-    /// The highest key that this pass returns, once it has found enough matches.
-    private var upperBound: RecordView?
+    private var bounds = Bounds()
+    private var queue = CandidateQueue()
     private(set) var isFinished = false
 
     private static let minWanted = 16
     private static let growthPerPass = 32
-    /// A zone is swept if at most this many records of the one before it passed the prefilter.
-    private static let maxPassing = 32
 
     init(_ offsets: Range<Int>, limit: Int?) {
         (self.offsets, offset) = (offsets, offsets.lowerBound)
@@ -36,87 +53,91 @@ struct LogScan {
         _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
         let memo = scanner.decodesValues ? segment.makeMemo() : nil
-        var passing = 0
-        while offset < offsets.upperBound {
-            let zone = offset >> ZoneMap.zoneShift
-            let end = min(offsets.upperBound, (zone + 1) << ZoneMap.zoneShift)
-            let isSparse =
-                scanner.scope.isUnfiltered && passing <= Self.maxPassing && upperBound == nil
-            passing = 0
-            if isSparse, let memo, let sweep = SegmentSweep(copy segment, share: 1, &scanner),
-                let valuesEnd = sweep.end(ofZone: zone, memo)
-            {
-                while offset < min(end, valuesEnd) {
-                    let skipped = sweep.nextRecord(from: offset, to: valuesEnd) - offset
-                    offset += skipped
-                    scanner.work.scannedBytes += UInt64(skipped)
-                    guard !scanner.isInterrupted(after: skipped, poll),
-                        visit(
-                            upTo: min(end, offset + 1), &matches, &passing, segment, memo, &scanner,
-                            poll)
-                    else { return false }
+        while true {
+            while let candidate = queue.popFirst() {
+                guard bounds.mayContain(candidate.record, scanner.order) else { continue }
+                let match = scanner.inspect(candidate, of: segment)
+                // Probing a plain value takes longer than searching it, so the memo keeps the
+                // result. Encoded values are probed every time.
+                if let probed = scanner.probedForms.take(), probed != .encoded {
+                    memo?.store(probed.rawValue + 1, at: candidate.record.offset(in: segment.bytes))
+                }
+                if scanner.hasEnded { return false }
+                if let match = match.flatMap({ scanner.place($0) }) {
+                    add(match, to: &matches, scanner.order, poll)
+                }
+                if scanner.isInterrupted(after: candidate.record.originalSize, poll) {
+                    return false
                 }
             }
-            guard visit(upTo: end, &matches, &passing, segment, memo, &scanner, poll) else {
-                return false
-            }
+            guard offset < offsets.upperBound else { break }
+            let passed = refill(from: segment, memo, &scanner)
+            if scanner.isInterrupted(after: passed, poll) { return false }
         }
+        queue = CandidateQueue()
         scanner.order.sort(&matches, poll)
-        isFinished = upperBound == nil
-        (offset, lowerBound, upperBound) = (offsets.lowerBound, upperBound, nil)
+        isFinished = bounds.upper == nil
+        (offset, bounds) = (offsets.lowerBound, Bounds(lower: bounds.upper))
         wanted = min(wanted * Self.growthPerPass, 1 << 32)
         return true
     }
 
-    /// Searches the records that start before `end`, and counts those that pass the prefilter.
-    /// Returns false if it was interrupted.
-    private mutating func visit(
-        upTo end: Int, _ matches: inout [MatchedDocument], _ passing: inout Int,
-        _ segment: borrowing SegmentSnapshot, _ memo: RecordMemo?, _ scanner: inout DocumentScanner,
-        _ poll: () -> Bool
-    ) -> Bool {
-        let partitions = scanner.task.partitions
-        while offset < end {
-            let start = offset
-            var saved = 0
-            let next = segment.nextRecord(
-                from: &offset, before: end, in: partitions, savedBytes: &saved)
-            if lowerBound == nil { scanner.savedBytes += saved }
-            if let record = next, scanner.covers(record, of: segment), isInBounds(record) {
-                // Probing a plain value takes longer than searching it, so the memo keeps the
-                // result. Encoded values are probed every time.
-                let position = offset - record.size
-                let known = scanner.decodesValues ? memo?[position] ?? 0 : 1
-                let forms = known == 0 ? nil : ValueForms(bits: known - 1)
-                if forms.map({ scanner.rulesOut(record, of: segment, forms: $0) }) != true {
-                    let match = scanner.inspect(record, of: segment, forms: forms)
-                    if known == 0, let probed = scanner.probedForms.take(), probed != .encoded {
-                        memo?.store(probed.rawValue + 1, at: position)
-                    }
-                    if scanner.hasEnded { return false }
-                    if let match { add(match, to: &matches, scanner.order, poll) }
-                    if known != 0 || match != nil { passing += 1 }
+    /// Screens some more records. Returns the size of those that need no inspection.
+    private mutating func refill(
+        from segment: borrowing SegmentSnapshot, _ memo: RecordMemo?,
+        _ scanner: inout DocumentScanner
+    ) -> Int {
+        let (partitions, order, bounds) = (scanner.task.partitions, scanner.order, bounds)
+        let (decodesValues, dead, isCold) = (scanner.decodesValues, segment.dead, segment.isCold)
+        let end = offsets.upperBound
+        var (next, saved, swept) = (offset, 0, 0)
+        let notes = memo?.address
+        let isSwept = bounds.upper == nil && (memo != nil || !decodesValues)
+        let sweep = isSwept ? SegmentSweep(segment, share: 1, &scanner) : nil
+        let passed = queue.refill(from: segment, &scanner, isUnfiltered: scanner.scope.isUnfiltered)
+        { step, scanner in
+            while next < end, !step.isFull {
+                if let sweep {
+                    let stop = sweep.nextRecord(
+                        from: next, to: min(end, next + step.room), memo: notes)
+                    step.skip(bytes: stop - next)
+                    (next, swept) = (stop, swept + stop - next)
+                    guard next < end, !step.isFull else { break }
                 }
+                let start = next
+                let record = isCold ? segment.record(at: start) : step.record(at: start)
+                let size = record.size
+                // The distance lets memory deliver at its full rate while the values are searched.
+                record.prefetch(lines: min(size / 64 + 1, 32), distance: 4096)
+                next &+= size
+                if record.isCompressed { saved += record.originalSize - size }
+                guard
+                    !dead.contains(start) && partitions.contains(record.partition)
+                        && bounds.mayContain(record, order) || isCold && record.isCorruptSentinel
+                else {
+                    step.skip(record)
+                    continue
+                }
+                let known = decodesValues ? memo?[start] ?? 0 : 1
+                let forms = known == 0 ? nil : ValueForms(bits: known - 1)
+                _ = step.visit(record, forms: forms, of: segment, &scanner)
             }
-            if scanner.isInterrupted(after: offset - start + saved, poll) { return false }
         }
-        return true
-    }
-
-    @inline(__always)
-    private func isInBounds(_ record: RecordView) -> Bool {
-        lowerBound?.precedes(record) != false && upperBound.map(record.precedes) != false
-            || record.contentType == .chunk
+        offset = next
+        scanner.count(swept: swept)
+        if bounds.lower == nil { scanner.savedBytes += saved }
+        return passed
     }
 
     private mutating func add(
         _ match: MatchedDocument, to matches: inout [MatchedDocument], _ order: MatchOrder,
         _ poll: () -> Bool
     ) {
+        guard bounds.contains(match, order) else { return }
         matches.append(match)
         guard matches.count == 2 * wanted else { return }
         order.sort(&matches, poll)
         matches.removeLast(wanted)
-        upperBound = matches.last?.record
+        bounds.upper = matches.last
     }
 }

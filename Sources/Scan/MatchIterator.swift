@@ -33,7 +33,7 @@ struct MatchIterator {
     /// The runs that must be scanned before the next match is known, the next one last.
     private var pending: [Int] = []
     /// A binary min-heap of the other runs that have matches left, by the next one.
-    private var heap: [(record: RecordView, run: Int)] = []
+    private var heap: [(match: MatchedDocument, run: Int)] = []
     /// A root that may match itself is also in the run of roots with a candidate chunk.
     private var returnedRoots: Set<UnsafeRawPointer> = []
     /// Nil if the search stays on one thread.
@@ -76,7 +76,7 @@ struct MatchIterator {
     @inline(__always)
     private var needsPart: Bool {
         guard let rank = parts.last?.rank else { return false }
-        return heap.isEmpty || rank <= order.rank(of: heap[0].record)
+        return heap.isEmpty || rank <= heap[0].match.rank
     }
 
     /// Returns the next match. `poll` is called at intervals and returns true to interrupt. Once
@@ -138,7 +138,7 @@ struct MatchIterator {
     private mutating func open(_ part: Part, _ scanner: inout DocumentScanner) {
         if heap.isEmpty, pending.isEmpty { runs.removeAll(keepingCapacity: true) }
         if let offsets = part.offsets {
-            let limit = scansInLogOrder || !order.isByKey ? nil : scanner.task.query.limit
+            let limit = scansInLogOrder || !order.needsAllParts ? nil : scanner.task.query.limit
             return add(MatchRun(segment: part.segment, logScan: LogScan(offsets, limit: limit)))
         }
         scanner.work.segments += 1
@@ -146,12 +146,12 @@ struct MatchIterator {
         guard let first = zones.first?.offsets, let last = zones.last?.offsets else { return }
         let span = first.lowerBound..<last.upperBound
         let covered = openIndex(of: part.segment, offsets: span, &scanner)
-        if order.isByKey { zones = [(0, span)] }
+        if order.needsAllParts { zones = [(0, span)] }
         for (rank, offsets) in zones.reversed() where offsets.upperBound > covered {
             let rest = max(covered, offsets.lowerBound)..<offsets.upperBound
             parts.append(Part(segment: part.segment, rank: rank, offsets: rest))
         }
-        if !order.isByKey { parts.sort { $0.rank > $1.rank } }
+        if !order.needsAllParts { parts.sort { $0.rank > $1.rank } }
     }
 
     /// Returns the zones of a segment that the search covers, in log order.
@@ -159,7 +159,9 @@ struct MatchIterator {
         -> [(rank: UInt64, offsets: Range<Int>)]
     {
         let segment = scanner.task.snapshot[number]
-        if order.isByKey, !scanner.scope.selector.hasTimeBounds { return [(0, 0..<segment.tail)] }
+        if order.needsAllParts, !scanner.scope.selector.hasTimeBounds {
+            return [(0, 0..<segment.tail)]
+        }
         var zones: [(rank: UInt64, offsets: Range<Int>)] = []
         for zone in segment.zoneMap.zones {
             if let rank = lowestRank(in: zone, scanner) { zones.append((rank, zone.offsets)) }
@@ -206,9 +208,11 @@ struct MatchIterator {
     /// interrupted.
     private mutating func advanceMany(_ scanner: inout DocumentScanner, _ poll: () -> Bool) -> Bool
     {
-        // In key order, every part is needed for the first match. In another order, parts are
-        // opened only while few have matches left, which bounds the memory.
-        while order.isByKey || pending.count + heap.count < lookahead, let part = parts.popLast() {
+        // Unless every part is needed for the first match, parts are opened only while few have
+        // matches left, which bounds the memory.
+        while order.needsAllParts || pending.count + heap.count < lookahead,
+            let part = parts.popLast()
+        {
             open(part, &scanner)
             if poll() { return false }
         }
@@ -236,8 +240,8 @@ struct MatchIterator {
     private mutating func insert(_ run: Int) {
         guard runs[run].next < runs[run].matches.count else { return }
         var position = heap.count
-        heap.append((runs[run].matches[runs[run].next].record, run))
-        while position > 0, order.precedes(heap[position].record, heap[(position - 1) / 2].record) {
+        heap.append((runs[run].matches[runs[run].next], run))
+        while position > 0, order.precedes(heap[position].match, heap[(position - 1) / 2].match) {
             heap.swapAt(position, (position - 1) / 2)
             position = (position - 1) / 2
         }
@@ -250,7 +254,7 @@ struct MatchIterator {
         if runs[run].next < runs[run].matches.count {
             runs[run].matches[min(runs[run].next + 2, runs[run].matches.count - 1)].record
                 .prefetch()
-            heap[0].record = runs[run].matches[runs[run].next].record
+            heap[0].match = runs[run].matches[runs[run].next]
         } else {
             heap.swapAt(0, heap.count - 1)
             heap.removeLast()
@@ -259,10 +263,10 @@ struct MatchIterator {
         var position = 0
         while 2 * position + 1 < heap.count {
             var child = 2 * position + 1
-            if child + 1 < heap.count, order.precedes(heap[child + 1].record, heap[child].record) {
+            if child + 1 < heap.count, order.precedes(heap[child + 1].match, heap[child].match) {
                 child += 1
             }
-            guard order.precedes(heap[child].record, heap[position].record) else { break }
+            guard order.precedes(heap[child].match, heap[position].match) else { break }
             heap.swapAt(position, child)
             position = child
         }

@@ -7,6 +7,8 @@ package struct NewerVersion: Hashable, Sendable {
     package let version: Version
     /// The record to search; nil if the key was deleted, has expired or was evicted.
     package let location: RecordLocation?
+    /// The record time of the hit that this withdraws, which gives the retraction its place.
+    package var recordTime: RecordTime?
 
     package init(key: Key, version: Version, location: RecordLocation?) {
         self.key = key
@@ -16,7 +18,7 @@ package struct NewerVersion: Hashable, Sendable {
 
     /// The result for a version that does not match.
     package var retraction: DocumentHit {
-        DocumentHit(key: key, version: version, matchingLines: 0)
+        DocumentHit(key: key, version: version, matchingLines: 0, recordTime: recordTime)
     }
 }
 

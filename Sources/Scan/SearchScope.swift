@@ -4,8 +4,9 @@ import GrepvineStorage
 
 extension GrepPosition {
     /// Returns whether a document may have hits after this position.
-    fileprivate func mayHaveUnreturnedHits(_ record: RecordView, _ order: GrepQuery.Order) -> Bool {
-        let (candidateRank, candidateKey) = (order.rank(of: record.clock), record.key)
+    fileprivate func mayHaveUnreturnedHits(_ record: RecordView, rank candidateRank: UInt64) -> Bool
+    {
+        let candidateKey = record.key
         guard candidateRank == rank else { return candidateRank > rank }
         return key.bytes.withUnsafeBytes {
             line > 0
@@ -18,7 +19,7 @@ extension GrepPosition {
 extension SearchTask {
     /// Returns the cursor's position, unless a write has since moved the document away from it.
     func position(for record: RecordView) -> GrepPosition? {
-        position?.rank == query.order.rank(of: record.clock) ? position : nil
+        query.sortsByField || position?.rank == query.order.rank(of: record.clock) ? position : nil
     }
 }
 
@@ -30,13 +31,19 @@ final class SearchScope {
     private let time: WallTime
     private let order: GrepQuery.Order
     private let positions: [GrepPosition]
+    /// Whether a record's header gives its rank, so that `contains` can test the positions.
+    private let knowsRanks: Bool
     /// Whether every document in the partitions passes the filters and the positions.
     let isUnfiltered: Bool
+    /// Whether that holds for every document with the query's prefix.
+    let admitsWholePrefix: Bool
 
     init(_ task: SearchTask) {
         selector = DocumentSelector(task.query)
         (partitions, time, order) = (task.partitions, task.time, task.query.order)
         positions = [task.position, task.after].compactMap { $0 }
+        knowsRanks = !task.query.sortsByField
+        admitsWholePrefix = positions.isEmpty && selector.admitsWholePrefix
         isUnfiltered = positions.isEmpty && selector.admitsAllDocuments
     }
 
@@ -52,6 +59,10 @@ final class SearchScope {
     private func passesFilters(_ record: RecordView) -> Bool {
         selector.admits(
             key: record.key, contentType: record.contentType, written: record.clock.wall)
-            && positions.allSatisfy { $0.mayHaveUnreturnedHits(record, order) }
+            && (!knowsRanks || isAfterPositions(record, rank: order.rank(of: record.clock)))
+    }
+
+    func isAfterPositions(_ record: RecordView, rank: UInt64) -> Bool {
+        positions.allSatisfy { $0.mayHaveUnreturnedHits(record, rank: rank) }
     }
 }

@@ -1,5 +1,16 @@
 package import GrepvineDistCore
+package import GrepvineSearch
 package import GrepvineStorage
+
+/// A matcher that has not searched yet. The coordinator compiles a query to validate it, and hands
+/// the result to the search on its own node.
+package final class CompiledQuery: Sendable {
+    package let matcher: LineMatcher
+
+    package init(_ query: GrepQuery) throws(PatternError) {
+        matcher = try LineMatcher(query, maxHitBytes: HitList.maxHitBytes)
+    }
+}
 
 /// A request to search this node's replicas, run on the search thread. It refers only to immutable
 /// data, so it needs no lock.
@@ -27,6 +38,8 @@ package struct SearchTask: Sendable {
     package var newerVersions: [NewerVersion]?
     /// The memory that the coordinator has reserved for one batch, in bytes; nil for no limit.
     package var allowance: Int?
+    /// The matcher of `query`; nil if the search has to compile it.
+    package var compiled: CompiledQuery?
     /// The seed of the `CountTable`.
     package var hashSeed: UInt64 = 0
 

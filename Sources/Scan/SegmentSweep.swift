@@ -2,45 +2,41 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// A pass of the prefilter over the raw bytes of a segment. It reads record headers only before a
-/// candidate, and is several times faster than visiting the documents (docs/design/grep.md).
+/// A pass of the prefilter over all strings of a segment in log order. It ignores keys, partitions
+/// and versions, which lets it run at the speed of memory (docs/design/grep.md).
 struct SegmentSweep {
-    private let segment: SegmentSnapshot
-    private let prefilter: Prefilter
+    private let base: UnsafeRawPointer
+    private let screen: ValueScreen
+    private let decidedForms: ValueForms
 
     /// The share of the documents from which visiting them takes longer than a sweep.
     private static let minShare = 0.4
+    private static let bytesPerPoll = 128 << 10
 
-    /// Returns nil unless a sweep is possible and worthwhile.
+    /// Returns nil unless a sweep is possible and worthwhile. It is valid until the scanner's next
+    /// call of `nextScreen`.
     ///
     /// - Parameter share: The share of the documents in the search's partitions that it must read.
-    init?(_ segment: SegmentSnapshot, share: Double, _ scanner: inout DocumentScanner) {
-        // A budget and a user's statistics must not count the bytes of other documents.
-        guard !scanner.isSampling, let prefilter = scanner.prefilter, !segment.isCold,
-            scanner.task.maxBytes == nil, scanner.task.query.scope == nil,
-            prefilter.findsEscapedElements || !scanner.task.hasCollections,
-            share * Double(scanner.task.partitions.count) >= Self.minShare
-                * Double(scanner.task.storedPartitions)
+    init?(_ segment: borrowing SegmentSnapshot, share: Double, _ scanner: inout DocumentScanner) {
+        // A budget must not count the bytes of other documents.
+        guard !segment.isCold, scanner.task.maxBytes == nil, let screen = scanner.nextScreen(),
+            !scanner.inspectsMisses, let forms = screen.decidedForms,
+            let base = segment.bytes.baseAddress,
+            share * scanner.ownedShare >= Self.minShare
         else { return nil }
-        (self.segment, self.prefilter) = (segment, prefilter)
+        (self.base, self.screen) = (base, screen)
+        decidedForms = scanner.decodesValues ? forms : .encoded
     }
 
-    /// Returns the start of the first record whose stored value has a candidate, or else `end`.
-    /// Both offsets must be boundaries of records.
-    func nextRecord(from start: Int, to end: Int) -> Int {
-        var (offset, next) = (start, start)
-        while let candidate = prefilter.first(in: segment.bytes, from: next, to: end) {
-            offset = segment.recordStart(of: candidate, from: offset)
-            next = offset + segment.record(at: offset).valueStart
-            if candidate >= next { return offset }
-        }
-        return end
-    }
-
-    /// Returns the bytes from the first to the last value of a zone.
-    private func extent(of zone: ZoneMap.Zone) -> Range<Int> {
-        zone.offsets.last.map { zone.offsets.lowerBound..<$0 + segment.record(at: $0).size }
-            ?? 0..<0
+    /// Returns the start of the first record in `start..<end` that may match, or else of the first
+    /// record after that range.
+    ///
+    /// - Parameter memo: The `RecordMemo.address` of the forms; nil to test only the stored bytes.
+    @inline(__always)
+    func nextRecord(from start: Int, to end: Int, memo: UnsafeRawPointer? = nil) -> Int {
+        screen.nextRecord(
+            in: base, start..<max(start, end), memo: memo,
+            firstSpecialType: RecordView.firstSpecialType)
     }
 
     /// Removes the documents that the prefilter rules out. Returns false if it was interrupted.
@@ -48,38 +44,18 @@ struct SegmentSweep {
         -> Bool
     {
         var passing = BlockSet(blockCount: index.segmentBytes / TrigramIndexView.minRecordBytes + 1)
-        for zone in segment.zoneMap.zones {
-            let range = extent(of: zone).clamped(to: 0..<index.segmentBytes)
-            var offset = nextRecord(from: range.lowerBound, to: range.upperBound)
-            while offset < range.upperBound {
+        var offset = 0
+        while offset < index.segmentBytes {
+            let end = min(index.segmentBytes, offset + Self.bytesPerPoll)
+            offset = nextRecord(from: offset, to: end)
+            while offset < end {
                 passing.insert(offset / TrigramIndexView.minRecordBytes)
-                offset = nextRecord(
-                    from: offset + segment.record(at: offset).size, to: range.upperBound)
+                offset += RecordView(start: base + offset).size
+                offset = nextRecord(from: offset, to: end)
             }
             if poll() { return false }
         }
-        index.removeDocuments(from: &candidates, ruledOutBy: prefilter, exceptAt: passing)
+        index.removeDocuments(from: &candidates, upTo: decidedForms, exceptAt: passing)
         return true
-    }
-
-    /// Returns the end of a zone's values, if the zone is full and their stored bytes show every
-    /// candidate. The memo keeps the forms of the zone.
-    func end(ofZone number: Int, _ memo: RecordMemo) -> Int? {
-        guard number + 1 < segment.zoneMap.zones.count else { return nil }
-        let range = extent(of: segment.zoneMap.zones[number])
-        var known = memo[zone: number]
-        if known == 0 {
-            // Dead records count too, because an older snapshot may have them.
-            var (offset, highest) = (range.lowerBound, ValueForms.plain.rawValue)
-            while offset < range.upperBound, highest <= ValueForms.quoted.rawValue {
-                let record = segment.record(at: offset)
-                let isString = record.isUncompressedString || record.isTombstone
-                highest = max(highest, (isString ? record.valueForms : .encoded).rawValue)
-                offset += record.size
-            }
-            known = highest + 1
-            memo[zone: number] = known
-        }
-        return prefilter.findsAll(in: ValueForms(bits: known - 1)) ? range.upperBound : nil
     }
 }

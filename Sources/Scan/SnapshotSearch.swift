@@ -233,6 +233,7 @@ package struct SnapshotSearch {
 
     /// Accepts the hit that was just appended for `record`. A count replaces it with its groups.
     private mutating func finishHit(of record: RecordView, in batch: inout Batch) {
+        guard scanner.finishHit(of: record, in: &batch.hits) else { return }
         if isCounted {
             let needsValue = scanner.counter.readsValues && !record.holdsElements
             let value = needsValue ? scanner.text(of: record) : nil
@@ -306,13 +307,25 @@ package struct SnapshotSearch {
             // The value is decompressed only if the hit depends on it.
             var text: UnsafeRawBufferPointer?
             if task.query.binary != .text { text = scanner.text(of: record) }
-            if wasScanned, scanner.matcher.needsOnlyLineCount(text ?? .init(start: nil, count: 0)) {
+            if scanner.countsLines,
+                scanner.matcher.needsOnlyLineCount(text ?? .init(start: nil, count: 0))
+            {
                 batch.hits.append(
                     key: record.key, version: record.version, matchingLines: match.lineCount)
                 finishHit(of: record, in: &batch)
                 return true
             }
             guard let value = text ?? scanner.text(of: record) else { return true }
+            if match.isOneLine, task.query.output == .lines, task.position(for: record) == nil {
+                scanner.matcher.appendHit(
+                    ofLine: value, key: record.key, version: record.version, to: &batch.hits)
+                guard !scanner.matcher.isStopped else {
+                    batch.hits.removeLast()
+                    return true
+                }
+                finishHit(of: record, in: &batch)
+                return true
+            }
             let isHit = scanner.matcher.search(
                 value.bytes, key: record.key, version: record.version,
                 after: task.position(for: record),

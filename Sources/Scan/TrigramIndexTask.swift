@@ -47,8 +47,7 @@ package struct TrigramIndexTask: Sendable {
                 }
                 builder.add(
                     Self.input(record, at: offset, forms: forms),
-                    isPartial: record.contentType == .chunk || record.contentType.isChunked,
-                    isCompressed: record.isCompressed)
+                    isPartial: record.contentType == .chunk || record.contentType.isChunked)
             }
             offset += record.size
             originalBytes += record.originalSize

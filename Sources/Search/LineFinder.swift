@@ -16,6 +16,9 @@ struct LineFinder: Sendable {
     private(set) var strategy: Strategy
     /// The sequences from which `adapt` chooses those of the prefilter.
     private var choices: [ByteSequences] = []
+    private var chosen = 0
+    /// Whether the only one of `choices` is equivalent to the pattern.
+    private var isExact = false
     private(set) lazy var serializedPrefilter = SerializedPrefilter(choices)
     private(set) var alphabet: MatchAlphabet?
     private let endsLinesWithCRLF: Bool
@@ -25,6 +28,7 @@ struct LineFinder: Sendable {
     /// Whether the query filters content. An empty pattern then only means that it has no pattern.
     private let hasFilter: Bool
     private let maxMatchLength: Int?
+    private let minMatchLength: Int
     /// Whether the pattern has no look-around assertions, so that a match does not depend on the
     /// surrounding bytes.
     private(set) var hasNoAssertions: Bool
@@ -41,6 +45,7 @@ struct LineFinder: Sendable {
     var poller = CancellationPoller()
     /// Storage that `HitLineIterator` reuses for every document.
     var spareOffsets: [Int] = []
+    private var excerpt: [UInt8] = []
     /// The result of the last call of `findSpans`.
     var spans = PackedMatches()
 
@@ -99,7 +104,8 @@ struct LineFinder: Sendable {
             endsLinesAtNUL: query.endsLinesAtNUL, hasFilter: query.filter.examinesContent)
         guard let list else { return }
         (strategy, choices, hasNoAssertions) = (.list(list), [], list.looks.start.isEmpty)
-        significantEscapes = SignificantEscapes(.scalars(.all))
+        significantEscapes = SignificantEscapes(
+            .repetition(.scalars(.all), minCount: 1, maxCount: nil, isLazy: false))
     }
 
     /// Creates a finder of the lines that match any of several patterns.
@@ -114,19 +120,21 @@ struct LineFinder: Sendable {
     {
         (self.endsLinesWithCRLF, self.hasFilter) = (endsLinesWithCRLF, hasFilter)
         self.endsLinesAtNUL = endsLinesAtNUL
-        isEmptyPattern =
-            !syntax.hasAssertions && syntax.maxMatchLength == 0
-            && RequiredLiterals(syntax).exact == [.empty]
-        maxMatchLength = syntax.maxMatchLength
+        (minMatchLength, maxMatchLength) = (syntax.minMatchLength, syntax.maxMatchLength)
         hasNoAssertions = !syntax.hasAssertions
+        isEmptyPattern = hasNoAssertions && maxMatchLength == 0 && syntax.isNullable
         significantEscapes = SignificantEscapes(syntax)
         automaton = try GlushkovNFA(syntax)
         alphabet = MatchAlphabet(syntax)
         let required = RequiredByteSequences(syntax)
         if automaton.matchesEveryLine {
             strategy = .everyLine
-        } else if let sequence = required.equivalent {
-            (choices, strategy) = ([sequence], .exact(Prefilter(sequence)))
+        } else if let sequences = required.equivalent {
+            let prefilter = Prefilter(sequences, isExact: true)
+            let hasOneLength = sequences.sequences.count == 1 && sequences.exceptions.isEmpty
+            (choices, isExact) = ([sequences], true)
+            strategy = hasOneLength ? .exact(prefilter) : .prefiltered(prefilter)
+            if !hasOneLength { dfa = try LazyDFA(automaton) }
         } else {
             choices = Prefilter.choices(required, of: syntax)
             strategy = choices.first.map { .prefiltered(Prefilter($0)) } ?? .automaton
@@ -136,9 +144,43 @@ struct LineFinder: Sendable {
 
     /// Chooses the prefilter, and the bytes that it probes, by how rare they are in `sample`.
     mutating func adapt(to sample: ByteSample) {
-        guard let prefilter = sample.bestPrefilter(among: choices) else { return }
+        guard let best = sample.rarest(of: choices) else { return }
+        let prefilter = Prefilter(choices[best], for: sample, isExact: isExact)
+        chosen = best
         strategy = dfa == nil ? .exact(prefilter) : .prefiltered(prefilter)
         (candidateLines, prefilteredBytes) = (0, 0)
+    }
+
+    var screen: ValueScreen {
+        ValueScreen(
+            identity: UInt32(1 + chosen), prefilter, minLength: minMatchLength, significantEscapes)
+    }
+
+    /// Whether the DFA reads a candidate's entire line, which is faster for four values at once.
+    var readsWholeLines: Bool {
+        guard !endsLinesAtNUL else { return false }
+        switch strategy {
+        case .automaton: return true
+        case .prefiltered:
+            return isPrefilterBypassed || !hasBoundedMatches
+        case .everyLine, .exact, .list: return false
+        }
+    }
+
+    /// Whether the bytes around a candidate suffice to find its match.
+    private var hasBoundedMatches: Bool {
+        alphabet != nil || hasNoAssertions && maxMatchLength != nil
+    }
+
+    private var isPrefilterBypassed: Bool {
+        candidateLines >= 64 && candidateLines * 64 >= prefilteredBytes
+    }
+
+    /// See `LazyDFA.findFirstMatches`.
+    mutating func findFirstMatches(
+        in bytes: UnsafeRawBufferPointer, _ texts: [Range<Int>], found: (Int, Int?) -> Void
+    ) {
+        unsafe dfa?.findFirstMatches(in: bytes, texts, &poller, found: found)
     }
 
     /// The result of a search for the next matching line.
@@ -156,7 +198,7 @@ struct LineFinder: Sendable {
     mutating func appendMatches(
         in bytes: UnsafeRawBufferPointer, from start: Int, to offsets: inout [Int]
     ) -> Int {
-        switch unsafe step(in: bytes, from: start) {
+        switch unsafe step(in: bytes, from: start, candidate: start) {
         case .none: return bytes.count
         case .match(let offset):
             offsets.append(offset)
@@ -166,10 +208,18 @@ struct LineFinder: Sendable {
     }
 
     /// Counts the matching lines, up to `limit`, without locating their starts.
-    mutating func count(in bytes: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
+    mutating func count(
+        in bytes: UnsafeRawBufferPointer, upTo limit: Int, first: FirstMatch = .possible(0)
+    ) -> Int {
         var (count, index) = (0, 0)
         while count < limit, index < bytes.count {
-            switch unsafe step(in: bytes, from: index) {
+            let next: Step =
+                switch index == 0 ? first : .possible(index) {
+                case .absent: .none
+                case .at(let offset): .match(offset)
+                case .possible(let offset): unsafe step(in: bytes, from: index, candidate: offset)
+                }
+            switch next {
             case .none: return count
             case .match(let offset):
                 count += 1
@@ -186,14 +236,17 @@ struct LineFinder: Sendable {
     }
 
     @inline(__always)
-    private mutating func step(in bytes: UnsafeRawBufferPointer, from start: Int) -> Step {
+    private mutating func step(in bytes: UnsafeRawBufferPointer, from start: Int, candidate: Int)
+        -> Step
+    {
         if poller.isStopped { return .none }
         switch strategy {
         case .everyLine: return .match(start)
         case .exact(let scanner):
-            return unsafe scanner.first(in: bytes, from: start, to: bytes.count).map(Step.match)
+            return unsafe scanner.first(in: bytes, from: candidate, to: bytes.count).map(Step.match)
                 ?? .none
-        case .prefiltered: return unsafe stepByPrefilter(in: bytes, from: start)
+        case .prefiltered:
+            return unsafe stepByPrefilter(in: bytes, from: start, candidate: candidate)
         case .automaton: return unsafe stepByAutomaton(in: bytes, from: start)
         case .list(let list):
             return unsafe list.first(in: bytes, from: start, &poller).map { .match($0.lowerBound) }
@@ -203,16 +256,19 @@ struct LineFinder: Sendable {
 
     /// Scans for the next matching line with the prefilter, falling back to the automaton when the
     /// prefilter reports too many candidates.
-    private mutating func stepByPrefilter(in bytes: UnsafeRawBufferPointer, from start: Int) -> Step
-    {
-        var index = start
-        while candidateLines < 64 || candidateLines * 64 < prefilteredBytes {
+    private mutating func stepByPrefilter(
+        in bytes: UnsafeRawBufferPointer, from start: Int, candidate: Int
+    ) -> Step {
+        var index = candidate
+        prefilteredBytes += candidate - start
+        while !isPrefilterBypassed {
             guard case .prefiltered(let prefilter) = strategy,
                 let offset = unsafe prefilter.first(in: bytes, from: index, to: bytes.count)
             else {
                 prefilteredBytes += bytes.count - index
                 return .none
             }
+            if unsafe prefilter.isMatch(at: offset, in: bytes) { return .match(offset) }
             let (isMatch, next) = unsafe verify(around: offset, in: bytes, from: start)
             prefilteredBytes += next - index
             if isMatch { return .match(offset) }
@@ -349,16 +405,36 @@ struct LineFinder: Sendable {
             return
         }
         if spanFinder == nil { spanFinder = MatchSpanFinder(automaton) }
-        guard case .prefiltered(let prefilter) = strategy, let alphabet else {
+        guard case .prefiltered(let prefilter) = strategy, hasBoundedMatches else {
             unsafe spanFinder?.find(&spans, in: bytes, start..<end, origin: start, &poller)
             return
         }
         var index = start
         while !isStopped, let offset = unsafe prefilter.first(in: bytes, from: index, to: end) {
-            let range = unsafe alphabet.context(of: offset, in: bytes, start..<end)
+            let range =
+                unsafe alphabet?.context(of: offset, in: bytes, start..<end)
+                ?? surroundings(of: offset, prefilter, in: bytes, index..<end)
             unsafe spanFinder?.find(&spans, in: bytes, range, origin: start, &poller)
             index = range.upperBound
         }
+    }
+
+    /// Returns the bytes within `maxMatchLength` of a candidate, and of each further one that is so
+    /// near that the ranges overlap.
+    private func surroundings(
+        of offset: Int, _ prefilter: Prefilter, in bytes: UnsafeRawBufferPointer, _ line: Range<Int>
+    ) -> Range<Int> {
+        guard let reach = maxMatchLength else { return line }
+        var (start, last) = (max(line.lowerBound, offset - reach), offset)
+        while start > line.lowerBound, unsafe bytes[start] & 0xc0 == 0x80 { start -= 1 }
+        while let next = unsafe prefilter.first(
+            in: bytes, from: last + 1, to: min(line.upperBound, last + 3 * reach + 4))
+        {
+            last = next
+        }
+        var end = min(line.upperBound, last + reach)
+        for _ in 0..<3 where unsafe end < line.upperBound && bytes[end] & 0xc0 == 0x80 { end += 1 }
+        return start..<end
     }
 }
 
@@ -371,6 +447,21 @@ extension LineFinder {
         return unsafe text.map { $0 == 0 ? 10 : $0 }.withUnsafeBytes {
             unsafe count(in: $0, upTo: 1) > 0
         }
+    }
+
+    /// Returns false if the JSON escapes of a line hide no match. Only text near them is read.
+    mutating func matchesNearEscapes(of line: UnsafeRawBufferPointer) -> Bool {
+        if unsafe JSONEscapes.mayBeNested(line) { return true }
+        let quoted = unsafe JSONEscapes.quotedPart(ofLine: 0..<line.count, in: line)
+        var (text, rest) = (exchange(&excerpt, with: []), quoted)
+        defer { if text.capacity < 4096 { excerpt = text } }
+        text.removeAll(keepingCapacity: true)
+        while let range = unsafe significantEscapes.context(in: line, ofEscapesIn: rest) {
+            unsafe JSONEscapes.append(range, of: line, quoted: quoted, to: &text)
+            text.append(10)
+            rest = min(range.upperBound, rest.upperBound)..<rest.upperBound
+        }
+        return unsafe text.withUnsafeBytes { unsafe hasMatchingLine($0) }
     }
 
     /// Returns the ranges of the matches in all lines, in ascending order.

@@ -17,6 +17,8 @@ package struct LineMatcher: Sendable {
     let hasFilter: Bool
     var finder: LineFinder
     private let speller: LineSpeller
+    /// The builder of the query's fields, which the caller applies to each hit; nil if it has none.
+    package let projection: JSONProjection?
     /// The pagination position, if earlier pages returned part of the current document.
     private var position: (line: Int, matchingLines: Int)?
     /// The lines found in the current document, as a block of `HitLineCodec`.
@@ -33,7 +35,7 @@ package struct LineMatcher: Sendable {
             jsonFilter = try JSONFilter(path, isRaw: query.target == .rawValues)
         }
         finder = try LineFinder(query)
-        speller = LineSpeller(query)
+        (speller, projection) = (LineSpeller(query), try JSONProjection(query))
         conditions = try Self.compileConditions(of: query)
         hasFilter = query.filter.examinesContent
     }
@@ -394,9 +396,6 @@ extension LineMatcher {
         return passes == false ? nil : (text, passes)
     }
 
-    /// Whether the pattern matches the same lines whether or not quotation marks are escaped.
-    package var ignoresEscapedQuotes: Bool { !finder.significantEscapes.contains(0x22, 0x22) }
-
     /// Returns the innermost layer that has a matching line, or else the decoded text, with its
     /// lines spelled so that they match. `isMatch` ignores the query's inversion.
     package mutating func text(of value: DecodedValue) -> (text: DecodedText, isMatch: Bool) {
@@ -436,9 +435,11 @@ extension LineMatcher {
 
     /// Calls `LineSpeller.respell` with this matcher's pattern.
     package mutating func respell(
-        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [], isProbe: Bool = false
+        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [], isProbe: Bool = false,
+        isKnownMatch: Bool? = nil
     ) -> DecodedText? {
-        unsafe speller.respell(text, expansions, isProbe: isProbe, &finder)
+        unsafe speller.respell(
+            text, expansions, isProbe: isProbe, isKnownMatch: isKnownMatch, &finder)
     }
 
     /// Returns a stored key without the prefix of its database.
@@ -557,11 +558,67 @@ extension LineMatcher {
     /// Whether the JSON path may take long even for a small document.
     package var hasCostlyPath: Bool { !jsonFilter.isEmpty && !jsonFilter.hasFastPath }
 
+    /// The cheap tests for the pattern, until the next call of `adapt`.
+    package var screen: ValueScreen { finder.screen }
+
+    /// Whether the result for a value depends on the places of the matches in its lines.
+    package var needsMatches: Bool { speller.needsMatches }
+
+    /// Whether `findFirstMatches` is faster than `count` for each value.
+    package var prefersBatches: Bool { mutating get { finder.readsWholeLines } }
+
+    /// Searches several short values at once, given as non-empty ranges of `bytes`. Calls `found`
+    /// with the index and the result of those that it has decided.
+    package mutating func findFirstMatches(
+        in bytes: UnsafeRawBufferPointer, _ values: [Range<Int>], found: (Int, FirstMatch) -> Void
+    ) {
+        unsafe finder.findFirstMatches(in: bytes, values) {
+            found($0, $1.map { .at($0) } ?? .absent)
+        }
+    }
+
     /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
     /// `limit`.
-    package mutating func count(in lines: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
-        let count = unsafe finder.count(in: lines, upTo: limit)
+    package mutating func count(
+        in lines: UnsafeRawBufferPointer, upTo limit: Int, first: FirstMatch = .possible(0)
+    ) -> Int {
+        let count = unsafe finder.count(in: lines, upTo: limit, first: first)
         return unsafe count == 0 && mayMatchAtNUL && hasNUL(lines) ? 1 : count
+    }
+
+    /// Counts the lines of a text that do not match, up to `limit`.
+    package mutating func countOthers(in text: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
+        var lines = HitLineIterator(isInverted: true)
+        return unsafe lines.count(in: text, upTo: limit, &finder)
+    }
+
+    /// Returns whether a text is exactly one line.
+    package static func isOneLine(_ text: UnsafeRawBufferPointer) -> Bool {
+        unsafe !text.isEmpty && text.first(of: 10, from: 0, to: text.count) >= text.count - 1
+    }
+
+    /// Calls `body` with each non-empty match in a text that is one line.
+    package mutating func forEachMatch(
+        inLine text: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+    ) {
+        unsafe finder.findSpans(in: text, from: 0, to: text.count - (text.last == 10 ? 1 : 0))
+        finder.spans.forEachRange { if !$0.isEmpty { unsafe body(text.part($0)) } }
+    }
+
+    /// The fast path of `search` for the lines of a text that is one line, which the query selects.
+    package mutating func appendHit(
+        ofLine text: UnsafeRawBufferPointer, key: UnsafeRawBufferPointer, version: Version,
+        to hits: inout HitList
+    ) {
+        let line = unsafe text.part(0..<text.count - (text.last == 10 ? 1 : 0))
+        if query.options.inverted {
+            finder.spans.removeAll()
+        } else {
+            unsafe finder.findSpans(in: text, from: 0, to: line.count)
+        }
+        unsafe hits.append(
+            key: key, version: version, onlyLine: line, matches: finder.spans,
+            hasLineFeed: line.count < text.count)
     }
 
     /// Whether a NUL byte can satisfy an assertion such as `^`, because it ends a line.

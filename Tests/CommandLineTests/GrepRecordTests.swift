@@ -1,3 +1,4 @@
+import GrepvineClient
 import GrepvineDistCore
 import GrepvineServer
 import Testing
@@ -42,6 +43,52 @@ struct GrepRecordTests {
         let long = await node.run("keys", "--long", "--prefix", "a:3")
         #expect(long.output == "text      6         never     a:3\n")
         #expect(await node.run("keys", "--json").output.contains(#""ttl_ms":3"#))
+    }
+
+    @Test("fields and a time field apply to strings, hashes and elements")
+    func fields() async throws {
+        let node = try SingleNodeFixture()
+        try await withClient(node.clientConfiguration) { client in
+            try await client.set("a", #"{"t":30,"m":"x","u":{"id":1}}"#)
+            _ = try await client.execute(["HSET", "b", "t", "20", "m", "x"])
+            _ = try await client.execute(["RPUSH", "c", #"{"m":"x"}"#, "x", #"{"m":"y"}"#])
+        }
+        let answers: [(flags: String, output: String, warning: String)] = [
+            (
+                "x --fields m,u.id", #"{"m":"x","u.id":1} {"m":"x"} {"m":"x"} "#,
+                "not tested: 1 value"
+            ),
+            (
+                "--fields t --time-field t --sort time -H", #"b:{"t":"20"} a:{"t":30} "#,
+                "left out: 1 "
+            ),
+            (
+                "x -l --time-field t --sortr time --timestamps --limit 1",
+                "1970-01-01T00:00:30.000Z a ", "left out: 1 "
+            ),
+            ("x -l --time-field t --older-than 1970-01-01T00:00:30Z", "b ", "left out: 1 "),
+            ("x --fields m -c", "", "fields cannot be combined"),
+            ("x --time-field t --sort modified", "", "instead of 'modified'"),
+            ("x --time-field $..t", "", "must select one member"),
+            ("x --time-field t --delete --yes", "", "--time-field cannot be used"),
+        ]
+        for (flags, output, warning) in answers {
+            let run = await Self.run("grep \(flags) --server \(node.server.address)")
+            #expect(run.output.replacing("\n", with: " ") == output, "\(flags): \(run.errors)")
+            #expect(run.errors.contains(warning), "\(flags): \(run.errors)")
+        }
+    }
+
+    @Test("on a terminal, a record of one line takes one line")
+    func terminal() async throws {
+        let node = try SingleNodeFixture()
+        for (key, value) in [("a", "x1"), ("b", "x2"), ("c", "y\nx3\n"), ("d", "x4")] {
+            _ = await node.run("set", RawArgument(key), RawArgument(value))
+        }
+        let console = ToolRun.console(isTerminal: true)
+        let arguments = ["grep", "x", "--color", "never", "--server", "\(node.server.address)"]
+        _ = await CommandLineTool.run(arguments.map { RawArgument($0) }, on: console)
+        #expect(console.output.written == Array("a:x1\nb:x2\n\nc\n2:x3\n\nd:x4\n".utf8))
     }
 
     @Test(

@@ -66,7 +66,7 @@ struct ImportExportTests {
 
     @Test("lines of text keep their bytes, and their keys and versions ascend")
     func text() async throws {
-        let texts: [String] = ["[1]", "", " a \r", #"{"$key":"k","value":""}"#]
+        let texts: [String] = ["[1]", "", " a \r ", #"{"$key":"k","value":""}"#]
         var values: [[UInt8]] = texts.map { Array($0.utf8) }
         values += [[UInt8](repeating: 0xff, count: 2000), [0x7a]]
         let path = try directory.write(values.joined(separator: [10]))
@@ -83,6 +83,18 @@ struct ImportExportTests {
                 previous = entry.version
             }
         }
+    }
+
+    @Test("several files are imported in turn, without the CR of their line ends")
+    func severalFiles() async throws {
+        let paths = try ["a\r\n\r\nb\r\r\n", "c\r"].map { try directory.write(Array($0.utf8)) }
+        let refused = await node.run("import", paths[0], "/missing", "--format", "lines")
+        #expect(refused.code == .failure && refused.errors.contains("/missing"))
+        #expect(await node.run("keys", "--count").output == "0\n")
+        let run = await node.run("import", paths[0], paths[1], "--format", "lines")
+        #expect(run.code == .success && run.output.contains("\(paths[1]): imported 1 "))
+        let lines = await node.run("grep", "-IN", "").bytes.split(separator: 10)
+        #expect(Set(lines.map { Array($0) }) == [[97], [98, 13], [99, 13]])
     }
 
     @Test("CSV gets one hint instead of an error for each line")

@@ -246,7 +246,10 @@ struct SettingTests {
         #expect(ByteSizeFormat.text(1025) == "1025")
         #expect(DurationFormat.parse("500ms") == .milliseconds(500))
         #expect(DurationFormat.parse("1.5h") == .seconds(5400))
-        #expect(DurationFormat.parse("5") == nil)
+        #expect(DurationFormat.parse("1h30m") == .seconds(5400))
+        for text in ["5", "1h30", "30m1h", "1m1m", ""] {
+            #expect(DurationFormat.parse(text) == nil)
+        }
         #expect(DurationFormat.parse("99999999999999d") == nil)
         #expect(DurationFormat.text(.seconds(120)) == "2m")
     }

@@ -278,7 +278,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         var message = allowingStale
         message.query.consistency = .quorum
         message.query.partitions = partitions
-        message.unconfirmed = [.init(record.key, version), .init("k", .zero)]
+        message.unconfirmed = [
+            .init(key: record.key, version: version, recordTime: .latest),
+            .init(key: "k", version: .zero),
+        ]
         return message
     }()
 

@@ -29,7 +29,7 @@ enum ImportGraph {
         "Client": core.union([
             "GrepvineTransport", "Synchronization", "FoundationEssentials", "Foundation",
         ]),
-        "Scan": core.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
+        "Scan": core.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage", "CVectors"]),
         "Reports": json.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineTransport"]),
         "Replication": lowerLayers.union(["GrepvineScan"]),
         "Queries": replication,

@@ -6,11 +6,11 @@ import Testing
 @testable import GrepvineStorage
 @testable import NodeTestSupport
 
-@Suite("Sweeping the raw bytes of a segment")
+@Suite("Sweeping a segment")
 struct SweepTests {
     /// About 2 MB of documents. A search sweeps only after its first 512 KiB.
     private static let count = 6000
-    /// The distance that puts two documents into different zones.
+    /// The number of documents from one group of matches to the next.
     private static let spacing = 300
     private static let (needle, escaped) = ("size 12345678", #"size 1234\u0035678"#)
 
@@ -50,6 +50,9 @@ struct SweepTests {
     ) throws {
         for pattern in ["size [0-9]{8}", #""size [0-9]{8}""#] {
             var query = GrepQuery(pattern)
+            // Without an index, the first search notes the forms of the values.
+            let first = try SearchFixture.run(query, snapshot)
+            #expect(first.hits.map(\.key) == keys, "\(pattern)")
             let (hits, work) = try SearchFixture.run(query, snapshot)
             // A search with a byte budget never sweeps.
             query.maxBytes = 1 << 30
@@ -77,7 +80,7 @@ struct SweepTests {
         }
     }
 
-    @Test("an escaped value that overwrites a plain one in a swept zone is found")
+    @Test("an escaped value that overwrites a plain one in a swept segment is found")
     func overwritten() throws {
         let fixture = SearchFixture(segmentSize: 1 << 20)
         let plain = Self.document()

@@ -28,8 +28,9 @@ struct PrefilterTests {
         for round in 0..<600 {
             let literals = (0...max(0, number(-3...3))).map { _ in
                 let bytes = letters(number(1...(round % 2 == 0 ? 7 : 40)))
-                return Literal(
-                    bytes: bytes, masks: bytes.map { $0 == 97 && round % 3 == 0 ? 32 : 0 })
+                return (
+                    bytes: bytes, masks: bytes.map { UInt8($0 == 97 && round % 3 == 0 ? 32 : 0) }
+                )
             }
             var text = round % 4 < 2 ? letters(number(0...200)) : Array(repeating: 46, count: 700)
             for literal in literals {
@@ -40,7 +41,8 @@ struct PrefilterTests {
             text.withUnsafeBytes { bytes in
                 var sample = ByteSample()
                 if round % 5 == 0 { sample.add(bytes) }
-                let scanner = Prefilter(ByteSequences(literals: literals), for: sample)
+                let sets = literals.map { zip($0.bytes, $0.masks).map { ByteSet([$0, $0 & ~$1]) } }
+                let scanner = Prefilter(ByteSequences(sets), for: sample)
                 for _ in 0..<4 {
                     let end = min(text.count, number(0...2 * text.count))
                     let start = max(0, number(-end...end))
@@ -95,14 +97,14 @@ struct PrefilterTests {
         arguments: [1, 2, 3, 7, 8, 9, 17, 40, 64])
     func alternatives(count: Int) throws {
         var random = SeededGenerator(seed: UInt64(count))
-        var (literals, text) = ([Literal](), [UInt8]())
+        var (literals, text) = ([[ByteSet]](), [UInt8]())
         for index in 0..<count {
             let length = index == 1 ? Prefilter.maxLength : Int.random(in: 1...9, using: &random)
             let bytes = (0..<length).map { _ in UInt8.random(in: 48...255, using: &random) }
-            literals.append(Literal(bytes))
+            literals.append(bytes.map { ByteSet([$0]) })
             text += [UInt8](repeating: 46, count: 1 + 100 / count) + bytes
         }
-        let sequences = ByteSequences(literals: literals)
+        let sequences = ByteSequences(literals)
         let exact = Self.occurrences(of: sequences.sequences, in: text).map(\.lowerBound)
         let candidates = Self.occurrences(of: sequences.buckets, in: text)
         // Alternatives that share a bucket may have false candidates.
@@ -125,7 +127,7 @@ struct PrefilterTests {
 
     @Test("a scan probes the bytes that are rare in the sample")
     func probes() {
-        let sets = Literal(Array(#""QUEUE":"late""#.utf8)).byteSets
+        let sets = #""QUEUE":"late""#.utf8.map { ByteSet([$0]) }
         #expect(ByteSample().probeOffsets(of: [sets]).first == 1)
         #expect(Self.sample(Self.orders).probeOffsets(of: [sets]).first.map { $0 > 8 } == true)
     }
@@ -140,6 +142,26 @@ struct PrefilterTests {
         #expect(length() == #""QUEUE":"#.utf8.count)
         finder.adapt(to: Self.sample(Self.orders))
         #expect(length() == "late".utf8.count)
+    }
+
+    @Test(
+        "a short word is no candidate where a letter follows it", arguments: [#"\bsu\b"#, #"su\>"#])
+    func wordEnds(_ pattern: String) throws {
+        let prefilter = try #require(try LineMatcher(GrepQuery(pattern)).prefilter)
+        let text = Array("sum su7 success su.".utf8)
+        #expect(text.withUnsafeBytes { prefilter.first(in: $0, from: 0, to: $0.count) } == 16)
+    }
+
+    @Test(
+        "the forms of a word boundary tell its start from its end",
+        arguments: [
+            (#"\<"#, [0, 4]), (#"\b{start}"#, [0, 4]), (#"\>"#, [2, 5]), (#"\b{end}"#, [2, 5]),
+            (#"\b{start-half}"#, [0, 3, 4]), (#"\b{end-half}"#, [2, 3, 5]),
+            (#"\b{1}"#, [0, 2, 4, 5]),
+        ])
+    func wordBoundaries(_ pattern: String, _ offsets: [Int]) throws {
+        let found = try GrepQuery(pattern).found(in: Array("ab  c".utf8))
+        #expect(found.first?.matches.map(\.lowerBound) == offsets)
     }
 
     @Test("a fixed sequence of ASCII classes is matched without an automaton")

@@ -52,12 +52,24 @@ function entry(kind, key, href, signal) {
   return row;
 }
 
+const list = (options, signal) =>
+  getJSON(`keys${queryString(options)}&delimiter=:&delimiter=/`, signal);
+
+/** Extends a folder without a name, such as Django's `:`, while it has only one folder in it. */
+async function extended(folder, options, signal) {
+  if (!/^(@db\d+\/)?[:/](\d+[:/])?$/.test(folder.prefix ?? "")) return folder;
+  const { prefixes, keys, cursor } = await list({ ...options, ...folder, cursor: null }, signal);
+  return prefixes.length === 1 && !keys.length && !cursor
+    ? extended(prefixes[0], options, signal) : folder;
+}
+
 /** Lists one page. Returns the nodes `summary` and `content`, and the cursor `next`. */
 export async function browse(query, cursor, signal) {
   const options = { prefix: query.prefix, limit: 100, consistency: consistencyOf(query), cursor };
-  const page = await getJSON(`keys${queryString(options)}&delimiter=:&delimiter=/`, signal);
+  const page = await list(options, signal);
+  const prefixes = await Promise.all(page.prefixes.map((one) => extended(one, options, signal)));
   // The form cannot hold a prefix that is not UTF-8, so such a folder has no link.
-  const folders = page.prefixes.map(({ prefix, prefix_bytes }) =>
+  const folders = prefixes.map(({ prefix, prefix_bytes }) =>
     entry("folder", new Key({ key: prefix, key_bytes: prefix_bytes }),
       prefix && addressOf({ ...query, prefix }), signal));
   const keys = page.keys.map((record) => new Key(record))

@@ -2,8 +2,8 @@
 import { collect } from "./api.js";
 import { badge, fill, h, svg } from "./dom.js";
 import { count, duration, isoTime, localTime, number, sentence } from "./format.js";
-import { conditionOf, memberPaths } from "./json.js";
-import { addressOf, consistencyOf, escaped, grepPath } from "./query.js";
+import { conditionOf, fieldsOf, memberPaths, pathOf } from "./json.js";
+import { addressOf, consistencyOf, escaped, grepPath, narrowed } from "./query.js";
 import { bytesOf, decode, shorten } from "./text.js";
 
 const [maxBars, maxValues] = [90, 12];
@@ -11,12 +11,13 @@ const intervals = [0.001, 0.01, 0.05, 0.2, 1, 5, 15, 60, 300, 900, 3600, 21_600,
   .map((seconds) => seconds * 1000);
 
 const grep = (query, options, signal) => collect(
-  grepPath({ ...query, context: 0 }, { consistency: consistencyOf(query), ...options }), signal);
+  grepPath({ ...query, context: 0, fields: "" }, { consistency: consistencyOf(query), ...options }),
+  signal);
 const lowerBound = ({ complete }) => !complete && badge("warning", "Counts are lower bounds");
 
 async function histogram(query, signal) {
   const edge = async (order) => {
-    const options = { [order]: "modified", files: true, timestamps: true, limit: 1 };
+    const options = { [order]: "time", files: true, timestamps: true, limit: 1 };
     return Date.parse((await grep(query, options, signal)).found[0]?.time);
   };
   const span = await edge("sortr") - await edge("sort");
@@ -48,12 +49,11 @@ async function histogram(query, signal) {
 }
 
 /** Returns the change of a query that selects one group; false if there is none. */
-function selection({ prefix, path, literal }, by, value) {
+function selection(query, by, value) {
+  const { prefix, literal } = query;
   if (by === "prefix") return value !== prefix && { prefix: value };
   if (by === "match") return { q: literal ? value : escaped(value), case: true };
-  const condition = conditionOf(by, value);
-  const earlier = path && (path.includes("||") ? `(${path}) && ` : `${path} && `);
-  return condition && path !== condition && { path: earlier + condition };
+  return narrowed(query, conditionOf(by, value));
 }
 
 async function values(query, texts, signal) {
@@ -66,7 +66,8 @@ async function values(query, texts, signal) {
       h("code", { title: text }, text), h("span", number(hits)),
       h("progress", { value: hits, max: found[0].count, "aria-hidden": "true" }));
   });
-  const choices = ["prefix", query.q && "match", ...memberPaths(texts)].filter(Boolean);
+  const paths = query.fields ? fieldsOf(query.fields).map(pathOf) : memberPaths(texts);
+  const choices = ["prefix", query.q && "match", ...paths].filter(Boolean);
   return [
     h("header", h("h2", "Count by"), found.length > maxValues && h("span.note", "most frequent")),
     h(".choices", choices.map((name) => h("a", {

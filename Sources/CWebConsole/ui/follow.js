@@ -132,7 +132,7 @@ export async function follow(root, query, onStart, signal) {
   let [cursor, failures] = [null, 0];
   while (!signal.aborted) {
     try {
-      const path = grepPath({ ...query, from: "", to: "" },
+      const path = grepPath({ ...query, from: "", to: "", time: "" },
         { follow: true, cursor, existing: !cursor && "false", max: maxLines + 1 });
       for await (const record of connection(path, signal)) {
         list.take(record);

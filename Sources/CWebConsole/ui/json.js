@@ -50,9 +50,38 @@ export function formatted({ parts, before, after }) {
   return open[0];
 }
 
+const step = (name) => (/^[a-z_]\w*$/i.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`);
+
+/** Splits a list of fields as the node does, at the commas outside brackets. */
+export const fieldsOf = (list) => [...new Set(
+  list.match(/(?:\[(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^\]])*\]|[^,])+/gs)
+    ?.map((field) => field.replace(/^ +/, "")))];
+
+/** Returns the JSON path of a field. */
+export const pathOf = (field) => field.startsWith("$") ? field
+  : field.includes("[") ? field.replace(/^(?!\[)/, ".").replace(/^/, "$$")
+  : `$${field.split(".").map(step).join("")}`;
+
+/** Returns the filter for the JSON text of a field. Its dots may be part of a member's name. */
+export function equality(field, json) {
+  const nested = `${pathOf(field)} == ${json}`;
+  return /^(?!\$)[^[]*\.[^[]*$/.test(field) ? `(${nested} || $${step(field)} == ${json})` : nested;
+}
+
+/** Returns the JSON text of each member of an object that has no white space, by name. */
+export function membersOf(text) {
+  const members = new Map();
+  let [depth, name, start] = [0, null, 0];
+  for (const { 0: token, 2: colon, index } of text.matchAll(tokens)) {
+    if (depth === 1 && colon) [name, start] = [parse(token), index + token.length + 1];
+    if (depth === 1 && /^[,}]$/.test(token)) members.set(name, text.slice(start, index));
+    depth += /^[{[]$/.test(token) - /^[}\]]$/.test(token);
+  }
+  return members;
+}
+
 /** Returns the paths of the first scalar members of some texts, to a depth of three. */
 export function memberPaths(texts) {
-  const step = (name) => (/^[a-z_]\w*$/i.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`);
   const paths = (value, path, depth) => !(value instanceof Object) ? (depth ? [path] : [])
     : depth === 3 || Array.isArray(value) ? []
     : Object.keys(value).flatMap((name) => paths(value[name], path + step(name), depth + 1));

@@ -9,7 +9,7 @@ export const targets = [
 ];
 export const orders = [["", "Newest first"], ["oldest", "Oldest first"], ["key", "By key"]];
 /** The text fields that turn the listing of keys into a search. */
-export const filters = ["q", "and", "not", "path", "glob", "from", "to", "by"];
+export const filters = ["q", "and", "not", "path", "glob", "from", "to", "by", "fields", "time"];
 const flags = ["literal", "case", "word", "quorum", "follow"];
 
 export function readQuery(parameters) {
@@ -34,6 +34,12 @@ export const isSearch = (query) =>
 
 export const escaped = (text) => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
 
+/** Returns the change of a query that adds a condition to its JSON path; false if it has it. */
+export function narrowed({ path }, condition) {
+  const earlier = path && (path.includes("||") ? `(${path}) && ` : `${path} && `);
+  return condition && !path.endsWith(condition) && { path: earlier + condition };
+}
+
 /** Returns the API path of a grep. An empty pattern matches every line. */
 export function grepPath(query, further) {
   const { q, literal, word, target, prefix, glob } = query;
@@ -46,7 +52,8 @@ export function grepPath(query, further) {
   return "grep" + queryString({
     pattern: q || "^", and, not, jsonpath: query.path,
     fixed: literal && q !== "", word: word && q !== "", ignorecase: !query.case,
-    context: query.context || null, raw: target === "raw", keynames: target === "keynames",
-    ...scope,
+    timefield: query.time, fields: query.fields,
+    context: (!query.fields && query.context) || null, raw: target === "raw",
+    keynames: target === "keynames", ...scope,
   });
 }

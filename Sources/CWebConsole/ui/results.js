@@ -2,8 +2,9 @@
 import { collect, session } from "./api.js";
 import { badge, emptyState, h, notice } from "./dom.js";
 import { count, localTime, number, size } from "./format.js";
-import { addressOf, consistencyOf, grepPath } from "./query.js";
-import { Excerpt, Key, bytesOf } from "./text.js";
+import { equality, fieldsOf, membersOf } from "./json.js";
+import { addressOf, consistencyOf, grepPath, narrowed } from "./query.js";
+import { Excerpt, Key, bytesOf, decode, shorten } from "./text.js";
 
 const pageLimits = { limit: 50, maxreplybytes: 1 << 20 };
 const maxLineBytes = 400;
@@ -49,9 +50,35 @@ export function documentCard(key, hits, query, note, encodings = hits[0]?.encodi
     h(".lines", rows));
 }
 
+const withoutToday = (time) => time.replace(localTime(Date.now()).slice(0, 11), "");
+
+/** Returns the cell for the JSON text of a member. A click on a scalar filters by it. */
+function fieldCell(field, json, query) {
+  if (json === undefined) return h("td");
+  const text = shorten(json.startsWith('"') ? JSON.parse(json) : json);
+  const change = !/^[{[]/.test(json) && narrowed(query, equality(field, json));
+  return h("td", h(change ? "a" : "span",
+    { href: change && addressOf({ ...query, ...change }), title: text }, text));
+}
+
+/** Returns the table of the query's fields, with one row for each record. */
+function fieldTable(records, query) {
+  const fields = fieldsOf(query.fields);
+  const rows = records.map((record) => {
+    const [key, members] = [new Key(record), membersOf(decode(bytesOf(record.text, record.bytes)))];
+    const href = addressOf(query, { ...key.parameters, line: record.line, offset: record.offset });
+    const time = withoutToday(localTime(Date.parse(record.time)));
+    return h("tr", h("td", h("a.stop", { href, title: key.name }, time)),
+      fields.map((field) => fieldCell(field, members.get(field), query)));
+  });
+  return h(".card.fields", h("table", { "aria-label": "Records" },
+    h("thead", h("tr", ["Time", ...fields].map((name) => h("th", { scope: "col" }, name)))),
+    h("tbody", rows)));
+}
+
 /** Returns the row for a document of one line. It leaves out the generated part of a key. */
 function recordRow(key, hit, query, time) {
-  const row = lineRow(hit, key, query, time.replace(localTime(Date.now()).slice(0, 11), ""));
+  const row = lineRow(hit, key, query, withoutToday(time));
   const link = h("a.key", { href: addressOf(query, key.parameters), title: key.name },
     key.name.replace(/([\da-f]{16}-){2}[\da-f]{12}$/, "…"));
   if (query.target !== "keynames") row.firstChild.after(h("h2", link));
@@ -76,6 +103,10 @@ const untestedNotice = ({ untested_values: values }) =>
   values > 0 && notice("warning", "Not tested.",
     `The JSON path could not read ${count(values, "value")} as a document.`);
 
+const untimedNotice = ({ untimed_values: values }) =>
+  values > 0 && notice("warning", "Left out.",
+    `The time field of ${count(values, "record")} is missing, or is not RFC 3339 or Unix time.`);
+
 function summaryLine(summary, query, isLaterPage) {
   const found = query.target === "unreadable" ? count(summary.documents, "unreadable value")
     : `${count(summary.lines, "line")} in ${count(summary.documents, "document")}`;
@@ -94,18 +125,19 @@ export const scopeHint = () =>
 
 /** Searches. Returns the nodes `summary` and `content`, the cursor `next` and the `texts`. */
 export async function search(query, cursor, signal) {
-  const order = query.order !== "key" && { [query.order ? "sort" : "sortr"]: "modified" };
+  const order = query.order !== "key" && { [query.order ? "sort" : "sortr"]: "time" };
   const { found, summary } = await collect(grepPath(query, {
     ...pageLimits, ...order, timestamps: true, consistency: consistencyOf(query), cursor,
   }), signal);
   const documents = [];
-  for (const record of found) {
+  const hasFields = Boolean(query.fields) && query.target !== "unreadable";
+  for (const record of hasFields ? [] : found) {
     if (documents.at(-1)?.key.id !== Key.idOf(record)) {
       documents.push({ ...record, key: new Key(record), hits: [] });
     }
     if (record.type !== "document") documents.at(-1).hits.push(hitOf(record));
   }
-  const cards = [];
+  const cards = hasFields && found.length ? [fieldTable(found, query)] : [];
   for (const { key, hits, encodings, time } of documents) {
     const written = localTime(Date.parse(time));
     if (hits.length === 1 && hits[0].line === 1) {
@@ -124,6 +156,7 @@ export async function search(query, cursor, signal) {
       !summary.complete && incompleteNotice(summary),
       unreadableNotice(summary, query),
       untestedNotice(summary),
+      untimedNotice(summary),
       isEmpty && emptyState("No matches", place, condition, scopeHint(), inNames),
       cards,
     ],

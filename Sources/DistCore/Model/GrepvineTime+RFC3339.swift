@@ -15,29 +15,61 @@ extension WallTime {
     /// Parses a time such as `2026-01-02T03:04:05Z` or `2026-01-02 04:04:05.678+01:00`. The zone is
     /// required, and digits beyond milliseconds are ignored.
     package init?(rfc3339 text: String) {
-        let text = text.uppercased().hasSuffix("Z") ? "\(text.dropLast())+00:00" : text
-        let shape = String(text.map { $0.isASCII && $0.isNumber ? Character("0") : $0 })
-        let fraction = shape.dropFirst(19).dropLast(6)
-        guard ["T", "t", " "].contains(where: { shape.hasPrefix("0000-00-00\($0)00:00:00") }),
-            shape.hasSuffix("+00:00") || shape.hasSuffix("-00:00"),
-            fraction.isEmpty
-                || (fraction.hasPrefix(".0") && fraction.count(where: { $0 != "0" }) == 1)
+        let time = unsafe Array(text.utf8).withUnsafeBytes { unsafe Self.parse(rfc3339: $0) }
+        guard let time else { return nil }
+        self.init(milliseconds: time.seconds * 1000 + time.nanoseconds / 1_000_000)
+    }
+
+    /// Parses RFC 3339 into the whole seconds since 1970 and the rest.
+    static func parse(rfc3339 text: UnsafeRawBufferPointer) -> (seconds: Int64, nanoseconds: Int64)?
+    {
+        var index = 0
+        func skip(_ choices: String) -> Bool {
+            guard index < text.count, unsafe choices.utf8.contains(text[index]) else {
+                return false
+            }
+            index += 1
+            return true
+        }
+        func number(_ count: Int, below limit: Int64) -> Int64? {
+            guard index + count <= text.count else { return nil }
+            var value: Int64 = 0
+            for offset in index..<index + count {
+                guard unsafe text[offset] &- 0x30 < 10 else { return nil }
+                value = value * 10 + Int64(unsafe text[offset] - 0x30)
+            }
+            index += count
+            return value < limit ? value : nil
+        }
+        guard let year = number(4, below: 10_000), skip("-"), let month = number(2, below: 13),
+            skip("-"), let day = number(2, below: 32), skip("Tt "), let hour = number(2, below: 24),
+            skip(":"), let minute = number(2, below: 60), skip(":"),
+            let second = number(2, below: 61)
         else { return nil }
-        let digits = "\(text.dropLast(6))\(fraction.isEmpty ? "." : "")000".prefix(23)
-        let fields = "\(digits)\(text.suffix(6))".split { !$0.isNumber }.compactMap { Int64($0) }
+        var (nanoseconds, zone): (Int64, Int64) = (0, 0)
+        if skip(".") {
+            var unit: Int64 = 1_000_000_000
+            while let digit = number(1, below: 10) {
+                unit /= 10
+                nanoseconds += digit * unit
+            }
+            guard unit < 1_000_000_000 else { return nil }
+        }
+        if !skip("Zz") {
+            let isBehind = skip("-")
+            guard isBehind || skip("+"), let hours = number(2, below: 24), skip(":"),
+                let minutes = number(2, below: 60)
+            else { return nil }
+            zone = (hours * 60 + minutes) * (isBehind ? -1 : 1)
+        }
         // The inverse of `civil`, one era later so that the year is positive.
-        let year: Int64 = fields[0] + (fields[1] <= 2 ? 399 : 400)
-        let marchMonth: Int64 = (fields[1] + 9) % 12
-        var days: Int64 = year / 4 - year / 100 + year / 400
-        days += (153 * marchMonth + 2) / 5
-        days += 365 * year + fields[2] - 865_566
-        guard Self.civil(days) == (fields[0], fields[1], fields[2]), fields[5] <= 60,
-            max(fields[3], fields[7]) < 24, max(fields[4], fields[8]) < 60
-        else { return nil }
-        let zone: Int64 = fields[7] * 60 + fields[8]
-        var minutes: Int64 = (days * 24 + fields[3]) * 60 + fields[4]
-        minutes += shape.hasSuffix("-00:00") ? zone : -zone
-        self.init(milliseconds: (minutes * 60 + fields[5]) * 1000 + fields[6])
+        let marchYear: Int64 = year + (month <= 2 ? 399 : 400)
+        var days: Int64 = marchYear / 4 - marchYear / 100 + marchYear / 400
+        days += (153 * ((month + 9) % 12) + 2) / 5
+        days += 365 * marchYear + day - 865_566
+        guard index == text.count, civil(days) == (year, month, day) else { return nil }
+        let minutes: Int64 = (days * 24 + hour) * 60 + minute - zone
+        return (minutes * 60 + second, nanoseconds)
     }
 
     /// Converts days since 1970-01-01 to a proleptic Gregorian date. The calculation starts years

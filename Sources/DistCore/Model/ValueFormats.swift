@@ -40,7 +40,7 @@ package enum ByteSizeFormat {
     }
 }
 
-/// Parses and formats durations such as `500ms`, `2s` and `1.5h`. The unit is required.
+/// Parses and formats durations such as `500ms`, `1.5h` and `1h30m`. The unit is required.
 package enum DurationFormat {
     /// The maximum duration, 100 years. 64-bit nanoseconds overflow at 292 years, and a duration
     /// added to the current time must still fit.
@@ -48,10 +48,18 @@ package enum DurationFormat {
 
     /// Returns nil if `text` is malformed or exceeds `maxDuration`.
     package static func parse(_ text: String) -> Duration? {
-        guard let (amount, unit) = splitNumber(text), let seconds = seconds(in: unit),
-            amount * seconds <= Double(maxDuration.components.seconds)
-        else { return nil }
-        return .nanoseconds(Int64((amount * seconds * 1e9).rounded()))
+        var (rest, total, lastUnit) = (text, 0.0, Double.infinity)
+        repeat {
+            guard let (amount, tail) = splitNumber(rest) else { return nil }
+            let unit = tail.prefix { !$0.isNumber }
+            // Units must descend, because `1m1m` is more likely a mistake than two minutes.
+            guard let seconds = seconds(in: unit), seconds < lastUnit else { return nil }
+            (rest, total, lastUnit) = (
+                String(tail[unit.endIndex...]), total + amount * seconds, seconds
+            )
+        } while !rest.isEmpty
+        guard total <= Double(maxDuration.components.seconds) else { return nil }
+        return .nanoseconds(Int64((total * 1e9).rounded()))
     }
 
     /// Formats a duration in the largest unit that is exact: 120 s is `2m`.

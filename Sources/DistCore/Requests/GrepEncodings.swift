@@ -2,10 +2,10 @@
 /// the value.
 public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConvertible {
     /// One bit for each member.
-    public let rawValue: UInt16
+    public let rawValue: UInt32
 
     /// Creates a set from its bits.
-    public init(rawValue: UInt16) { self.rawValue = rawValue }
+    public init(rawValue: UInt32) { self.rawValue = rawValue }
 
     /// Base64 in the standard or the URL-safe alphabet (RFC 4648).
     public static var base64: Self { Self(rawValue: 1 << 0) }
@@ -39,6 +39,8 @@ public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConverti
     public static var header: Self { Self(rawValue: 1 << 14) }
     /// A value, or an element of it, that `GrepSummary.untestedValues` counts.
     public static var untested: Self { Self(rawValue: 1 << 15) }
+    /// A value that `GrepSummary.untimedValues` counts.
+    package static var untimed: Self { Self(rawValue: 1 << 16) }
     /// The members that say why a part of a value was not searched.
     public static var unreadable: Self {
         Self(rawValue: xz.rawValue | bzip2.rawValue | damaged.rawValue | oversized.rawValue)
@@ -49,7 +51,7 @@ public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConverti
 
     /// Whether the summary counts the value, which therefore has a hit even without matching lines.
     package var isReported: Bool {
-        rawValue & (Self.unreadable.rawValue | Self.untested.rawValue) != 0
+        rawValue & (Self.unreadable.rawValue | Self.untested.rawValue | Self.untimed.rawValue) != 0
     }
 
     /// The stable names of the members, such as `base64`, `zlib` and `json-escapes`.

@@ -35,8 +35,10 @@ public struct GrepHit: Hashable, Sendable {
     public var key: GrepvineKey
     /// The version of the document that was searched.
     public var version: GrepvineVersion
-    /// The time at which that version was written.
-    public var time: GrepvineTime { version.clock.wall }
+    /// The document's own time if the query has a `GrepQuery.timeField`, and otherwise the time at
+    /// which that version was written.
+    public var time: GrepvineTime { recordTime?.wall ?? version.clock.wall }
+    package var recordTime: RecordTime?
     /// The number of matching lines, up to `GrepQuery.limitPerDocument`.
     public var matchingLines: Int
     /// The number of individual matches in the matching lines. It is 0 unless the query's output is
@@ -56,8 +58,9 @@ public struct GrepHit: Hashable, Sendable {
     package init(
         key: GrepvineKey, version: GrepvineVersion, matchingLines: Int, matches: Int = 0,
         lines: [Line] = [],
-        binaryOffset: Int? = nil, encodings: GrepEncodings = []
+        binaryOffset: Int? = nil, encodings: GrepEncodings = [], recordTime: RecordTime? = nil
     ) {
+        self.recordTime = recordTime
         self.key = key
         self.version = version
         self.matchingLines = matchingLines

@@ -32,4 +32,13 @@ extension GrepQuery.Order {
         case .newestFirst: ~clock.rawValue
         }
     }
+
+    /// Returns the rank of a document by its own time if it has one, and otherwise by `clock`.
+    @inline(__always)
+    package func rank(of time: RecordTime?, or clock: HybridTimestamp) -> UInt64 {
+        rank(of: time.map { HybridTimestamp(rawValue: UInt64($0.nanoseconds)) } ?? clock)
+    }
+
+    /// The time that puts a document without a valid time before all others.
+    package var firstTime: RecordTime { self == .newestFirst ? .latest : .earliest }
 }

@@ -83,13 +83,13 @@ public struct GrepQuery: Hashable, Sendable {
         public init?(_ text: some StringProtocol) { self.init(rawValue: text.uppercased()) }
     }
 
-    /// The order of the hits. Documents that were written together are in key order.
+    /// The order of the hits. Documents with the same time are in key order.
     public enum Order: UInt8, Sendable {
         /// Ascending keys.
         case key = 0
-        /// The time of the last write, ascending (`--sort modified`).
+        /// `GrepHit.time`, ascending (`--sort time`).
         case oldestFirst = 1
-        /// The time of the last write, descending (`--sortr modified`).
+        /// `GrepHit.time`, descending (`--sortr time`).
         case newestFirst = 2
     }
 
@@ -104,6 +104,21 @@ public struct GrepQuery: Hashable, Sendable {
     /// The order of the hits. The default is `key`. A document that is overwritten during a search
     /// by time changes its place, and so may be returned twice or not at all.
     public var order = Order.key
+    /// The member that holds each record's own time, such as `ts` or `$.meta.time`
+    /// (`--time-field`). It replaces the time of the write in `order`, in the filter's bounds, in
+    /// `GrepGrouping.interval` and in `GrepHit.time`. The default is nil.
+    ///
+    /// The member is RFC 3339 or Unix time, from 1970 to 2262. A number counts seconds,
+    /// milliseconds, microseconds or nanoseconds, depending on its size. Only strings and hashes
+    /// have a time. Matches without one are not returned; see `GrepSummary.untimedValues`.
+    public var timeField: String?
+    /// The members to return instead of the matching lines, such as `status`, `user.id` or any JSON
+    /// path (`--fields`). The default is none, and the limit is `maxFields`.
+    ///
+    /// Each matching string, hash or element becomes one line: a JSON object with these names, less
+    /// those that it lacks. A path that can select several values gives an array. Values that are
+    /// not documents are counted in `GrepSummary.untestedValues`.
+    public var fields: [String] = []
     /// Replaces the hits with `GrepSummary.counts`. `limit` then applies to the groups, and the
     /// query takes no cursor or order. The default, nil, returns hits.
     public var grouping: GrepGrouping?
@@ -165,7 +180,7 @@ public struct GrepQuery: Hashable, Sendable {
 extension GrepQuery {
     /// The elements of an encoded query, in order. Jobs store this encoding, so add new ones at the
     /// end.
-    package static let fields: [GrepField] = [
+    package static let encodedFields: [GrepField] = [
         .text(\.pattern), .switches, .output, .binary, .count(\.contextBefore),
         .count(\.contextAfter), .keyPrefix, .optionalCount(\.limit),
         .optionalCount(\.limitPerDocument), .texts(\.filter.globs), .texts(\.filter.required),
@@ -173,6 +188,7 @@ extension GrepQuery {
         .bound(\.filter.olderThan, \.filter.before), .optionalText(\.filter.jsonPath),
         .optionalText(\.cursor), .optionalCount(\.maxBytes), .optionalCount(\.maxReplyBytes),
         .atLeast, .optionalCount(\.database), .consistency, .order, .grouping, .partitions,
+        .optionalText(\.timeField), .texts(\.fields),
     ]
 
     /// The bit of each Boolean property in `GrepField.switches`. Bits 6 and 7 hold the target.
@@ -209,6 +225,8 @@ extension GrepQuery {
         }
     }
 
+    /// The maximum number of `fields`: 64.
+    public static let maxFields = 64
     /// The maximum number of elements in `atLeast`: 10,000. Replicas look up every one of them.
     public static let maxKeyVersions = 10_000
     /// The maximum total length of the keys in `atLeast`: 1 MiB.
@@ -220,6 +238,7 @@ extension GrepQuery {
             return "a search of all owners returns only hits in key order"
         }
         if let problem = grouping?.problem(in: self) { return problem }
+        if let fieldProblem { return fieldProblem }
         if target == .keys, filter.jsonPath != nil {
             return "a search of key names takes no JSON path"
         }
@@ -227,6 +246,27 @@ extension GrepQuery {
             !pattern.isEmpty || output != .keys || options.inverted || filter.examinesContent
         else { return nil }
         return "a list of unreadable values has only keys, and takes no pattern or JSON path"
+    }
+
+    /// Whether the hits are in the order of `timeField`.
+    package var sortsByField: Bool { order != .key && timeField != nil }
+
+    private var fieldProblem: String? {
+        guard timeField != nil || !fields.isEmpty else { return nil }
+        guard target == .values || target == .rawValues else {
+            return "fields and a time field need a search of values"
+        }
+        let paths = fields + [timeField ?? ""]
+        guard fields.count <= Self.maxFields,
+            paths.allSatisfy({ $0.utf8.count <= GrepFilter.maxTextLength })
+        else {
+            return "the limit is \(Self.maxFields) fields of \(GrepFilter.maxTextLength) bytes each"
+        }
+        let returnsOnlyLines =
+            output == .lines && grouping == nil && contextBefore == 0 && contextAfter == 0
+            && !options.decodesMatches
+        return fields.isEmpty || returnsOnlyLines
+            ? nil : "fields cannot be combined with counts, keys, context or only the matches"
     }
 
     /// Throws `badRequest` if a count is negative or the target does not suit the query, and
@@ -273,7 +313,8 @@ public struct GrepFilter: Hashable, Sendable {
     public var globs: [String] = []
     /// Selects documents with this content type.
     public var contentType: GrepvineContentType?
-    /// Selects documents that were last written at or after this time.
+    /// Selects documents that were last written at or after this time. With `GrepQuery.timeField`,
+    /// this and the other three bounds apply to that member instead.
     public var notBefore: GrepvineTime?
     /// Selects documents that were last written at most this long ago, by the clock of the node
     /// that receives the query. It overrides `notBefore`.
@@ -379,9 +420,12 @@ public struct GrepSummary: Hashable, Sendable {
     /// not be searched in full. `GrepQuery.Target.unreadableValues` lists them.
     public var unreadableValues = 0
     /// The number of keys in this page's range with a value or an element that the patterns select,
-    /// but that `GrepFilter.jsonPath` could not test, such as plain text. They match neither
-    /// a condition nor its negation, and do not make the result incomplete.
+    /// but that `GrepFilter.jsonPath` or `GrepQuery.fields` could not read, such as plain text.
+    /// They match neither a condition nor its negation, and do not make the result incomplete.
     public var untestedValues = 0
+    /// The number of matching keys in this page's range that have no valid `GrepQuery.timeField`.
+    /// In an order by time they come before all hits. They do not make the result incomplete.
+    public var untimedValues = 0
     /// The result of a query with a `grouping`: the largest count first, or the earliest interval.
     /// Equal counts are in the order of their values. Only `total` can have a count of 0.
     public var counts: [GrepCount] = []

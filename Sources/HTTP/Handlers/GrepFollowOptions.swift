@@ -17,6 +17,7 @@ struct GrepFollowOptions {
     /// The options of a grep that bound or refine a single search.
     private static let incompatible: [GrepOption] = [
         .limit, .maxReplyBytes, .timeout, .atLeast, .sort, .sortReverse, .total, .countBy,
+        .timeField,
     ]
 
     /// Takes the parameter if it is one of these options, and returns whether it is.

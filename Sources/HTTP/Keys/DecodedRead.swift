@@ -43,7 +43,7 @@ struct DecodedRead: Sendable {
             guard case .bytes(let text) = fields[0], case .integer(let bits) = fields[1] else {
                 throw Failure(unexpected: response)
             }
-            (entry.value, encodings) = (text, GrepEncodings(rawValue: UInt16(bits)))
+            (entry.value, encodings) = (text, GrepEncodings(rawValue: UInt32(bits)))
             let hasNoText = encodings.isSubset(of: .unreadable) && !entry.contentType.isCollection
             guard encodings.isUnreadable, hasNoText || text.isEmpty else { return .finish(entry) }
             throw Self.unreadable(

@@ -1,6 +1,17 @@
 import GrepvineDistCore
 import GrepvineScan
 
+/// A hit that a confirmation compares with the replicas' versions of its key.
+struct UnconfirmedHit: Equatable {
+    let key: Key
+    let version: Version
+    var recordTime: RecordTime?
+
+    func position(in order: GrepQuery.Order) -> GrepPosition {
+        GrepPosition(key: key, rank: order.rank(of: recordTime, or: version.clock))
+    }
+}
+
 /// One batch of a QUORUM grep's hits in order, held until their versions are confirmed
 /// (rule G5).
 struct ConfirmationWindow {
@@ -22,9 +33,11 @@ struct ConfirmationWindow {
     /// Whether the first hit may be returned.
     var isReady: Bool { !isEmpty && isConfirmed[next] }
 
-    var unconfirmed: [GrepQuery.KeyVersion] {
+    var unconfirmed: [UnconfirmedHit] {
         (next..<hits.count).filter { !isConfirmed[$0] }.map {
-            .init(hits.key(at: $0), hits.entries[$0].version)
+            UnconfirmedHit(
+                key: hits.key(at: $0), version: hits.entries[$0].version,
+                recordTime: hits.entries[$0].totals.recordTime)
         }
     }
 

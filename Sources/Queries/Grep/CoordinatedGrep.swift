@@ -54,6 +54,9 @@ package struct CoordinatedGrep {
     var deadline: GrepDeadline
     /// Whether a quorum of each partition is searched, as the query asks or after `raiseToQuorum`.
     private(set) var isAtQuorum: Bool
+    var cost = SearchCost()
+    /// The compiled query, until this node's own search has taken it.
+    var compiled: CompiledQuery?
     var sources: [ReplicaSearch] = []
     var merger: HitMerger
     /// At QUORUM, the merged hits that have not been returned yet.
@@ -61,7 +64,7 @@ package struct CoordinatedGrep {
     /// The ID of the grep that confirms the window.
     var confirmationID: UInt64?
     /// For a confirmation, the client's grep and the hits to confirm.
-    var confirming: (grep: UInt64, hits: [GrepQuery.KeyVersion])?
+    var confirming: (grep: UInt64, hits: [UnconfirmedHit])?
     var summary = GrepSummary()
     /// The groups of a count so far.
     private var counts: CountTable
@@ -338,6 +341,7 @@ extension GrepSummary {
     fileprivate mutating func count(_ encodings: GrepEncodings) {
         if encodings.isUnreadable { unreadableValues += 1 }
         if encodings.contains(.untested) { untestedValues += 1 }
+        if encodings.contains(.untimed) { untimedValues += 1 }
     }
 
     fileprivate mutating func add(_ work: SearchStats, of owner: NodeID) {
@@ -494,7 +498,7 @@ extension CoordinatedGrep {
     }
 
     /// Returns the grep that confirms these hits of the grep `id`. It has no limits of its own.
-    func confirmation(of hits: [GrepQuery.KeyVersion], for id: UInt64, now: Instant)
+    func confirmation(of hits: [UnconfirmedHit], for id: UInt64, now: Instant)
         -> CoordinatedGrep
     {
         var query = query(about: PartitionSet())

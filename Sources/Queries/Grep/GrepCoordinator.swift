@@ -67,10 +67,13 @@ extension GrepCoordinator {
         } catch {
             return context.reply(.failure(error), to: request)
         }
-        let hasPrefilter: Bool
+        let compiled: CompiledQuery
         do throws(PatternError) {
-            hasPrefilter = try LineMatcher(query).prefilter != nil
+            var searched = query
+            searched.prepareForCounting()
+            compiled = try CompiledQuery(searched)
             if case .jsonPath(let path) = query.grouping { _ = try JSONExtractor(path) }
+            if let field = query.timeField { _ = try JSONExtractor.all(timeField: field) }
         } catch {
             return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
         }
@@ -93,18 +96,20 @@ extension GrepCoordinator {
             batchDocuments: 2 * context.limits.searchBatchSize,
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
+        stream.compiled = compiled
+        // A budget applies to each node, so a grep that has one must use them all.
+        if maxBytes(for: query, context) == nil {
+            let stored = replica.store.statistics
+            stream.cost = SearchCost(
+                bytes: stored.liveBytes, indexedBytes: stored.searchIndexedBytes,
+                partitions: replica.store.occupiedPartitionCount,
+                isLimitedByMemory: compiled.matcher.prefilter != nil
+                    && replica.store.holdsValuesInPlace)
+        }
         streams[id] = stream
-        // A scan that is limited by memory bandwidth takes as long for a third of a node's
-        // partitions as for all, so dividing it would multiply the work (docs/design/grep.md).
-        let prefersLocal =
-            !context.configuration.indexesForGrep && hasPrefilter && query.grouping == nil
-            && !query.filter.examinesContent && maxBytes(for: query, context) == nil
-            && query.target == .values && start == nil && DocumentSelector(query).admitsAllDocuments
-            && replica.store.holdsValuesInPlace
         search(
             query.partitions ?? PartitionSet(Partition.all), after: nil,
-            onAllOwners: query.options.searchesAllOwners, prefersLocal: prefersLocal,
-            for: id, &context, replica)
+            onAllOwners: query.options.searchesAllOwners, for: id, &context, replica)
         scheduleTimer(id, &context)
         pump(id, &context, replica)
     }
@@ -297,7 +302,6 @@ extension GrepCoordinator {
     /// Assigns the partitions to live owners and opens a search on each.
     mutating func search(
         _ partitions: PartitionSet, after: GrepPosition?, onAllOwners: Bool = false,
-        prefersLocal: Bool = false,
         attempts: FailedSearchAttempts = FailedSearchAttempts(),
         because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -307,7 +311,7 @@ extension GrepCoordinator {
                 assignQuorums(partitions, of: stream, excluding: attempts.all, context, replica)
             } else {
                 assign(
-                    partitions, toAllOwners: onAllOwners, prefersLocal: prefersLocal,
+                    partitions, toAllOwners: onAllOwners, cost: streams[id]?.cost ?? SearchCost(),
                     excluding: attempts.all, context, replica)
             }
         if attempts.stale.isEmpty {
@@ -321,15 +325,14 @@ extension GrepCoordinator {
     /// Picks a live owner for each partition, preferring responsive ones. Also returns the
     /// partitions for which no owner is left.
     func assign(
-        _ partitions: PartitionSet, toAllOwners: Bool = false, prefersLocal: Bool = false,
+        _ partitions: PartitionSet, toAllOwners: Bool = false, cost: SearchCost = SearchCost(),
         excluding: [NodeID],
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
         guard let topology = context.topology else { return ([:], partitions) }
         let elements = partitions.elements
         var owners = OwnerRanking(
-            topology, for: elements, excluding: excluding, hedging, context, replica)
-        if prefersLocal { owners.preferLocal() }
+            topology, for: elements, excluding: excluding, cost: cost, hedging, context, replica)
         var missing = PartitionSet()
         for partition in elements
         where !owners.assign(partition, count: toAllOwners ? nil : 1, isAlone: true) {
@@ -364,9 +367,8 @@ extension GrepCoordinator {
                 query: stream.query(about: partitions))
             (message.allowsStale, message.allowance) = (attempts.allowsStale, allowance)
             message.unconfirmed = stream.confirming?.hits.filter { hit in
-                let rank = stream.query.order.rank(of: hit.version.clock)
-                return partitions.contains(Partition(of: hit.key))
-                    && after?.precedes(GrepPosition(key: hit.key, rank: rank)) != false
+                partitions.contains(Partition(of: hit.key))
+                    && after?.precedes(hit.position(in: stream.query.order)) != false
             }
             send(message, as: search, to: owner, until: stream.deadline.latest, &context)
         }
@@ -772,7 +774,8 @@ extension GrepCoordinator {
         guard let topology = context.topology else { return ([:], partitions) }
         let elements = partitions.elements
         var owners = OwnerRanking(
-            topology, for: elements, excluding: excluding, hedging, context, replica)
+            topology, for: elements, excluding: excluding, cost: stream.cost, hedging, context,
+            replica)
         var missing = PartitionSet()
         for partition in elements {
             let voters = stream.voters(of: partition, in: topology, ignoring: replaced)
@@ -846,7 +849,7 @@ extension LocalReplica {
     /// Returns the keys of a confirmation whose state here supersedes the hit, by the rules of a
     /// quorum read. A partition in which the replica cannot tell is added to `skipped`.
     func newerVersions(
-        than hits: [GrepQuery.KeyVersion], in order: GrepQuery.Order,
+        than hits: [UnconfirmedHit], in order: GrepQuery.Order,
         skipped: inout SkippedPartitions,
         _ context: borrowing NodeContext
     ) -> [NewerVersion] {
@@ -866,10 +869,13 @@ extension LocalReplica {
             let version = reply.state == .absent ? .upperBound(reply.stablePoint) : reply.version
             guard version > hit.version else { continue }
             // In an order by time the newer version has its own place, so the hit is withdrawn.
-            if order.rank(of: version.clock) != order.rank(of: hit.version.clock) {
-                versions.append(
-                    NewerVersion(
-                        key: hit.key, version: .upperBound(hit.version.clock), location: nil))
+            if order.rank(of: version.clock) != order.rank(of: hit.version.clock)
+                || order != .key && hit.recordTime != nil
+            {
+                var retraction = NewerVersion(
+                    key: hit.key, version: .upperBound(hit.version.clock), location: nil)
+                retraction.recordTime = hit.recordTime
+                versions.append(retraction)
                 continue
             }
             let location = reply.state == .value ? record.map(RecordLocation.init(of:)) : nil
@@ -945,6 +951,9 @@ extension GrepCoordinator {
         task.hasCollections = replica.store.collections.count > 0
         task.storedPartitions = replica.store.occupiedPartitionCount
         task.newerVersions = newer
+        if peer == context.id, let stream = streamIDBySearch[request] {
+            task.compiled = streams[stream]?.compiled.take()
+        }
         (task.allowance, task.hashSeed) = (message.allowance, replica.store.configuration.seed)
         context.effects.append(.search(task))
     }

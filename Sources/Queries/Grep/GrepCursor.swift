@@ -19,9 +19,9 @@ package struct GrepCursor: Equatable {
         body.write(Self.format)
         body.write(Self.fingerprint(of: query, cluster))
         position.write(to: &body)
-        // A large age ends before 1970, and 0 stands for none.
+        // A large age ends before 1970, where no record is, and 0 stands for none.
         for time in [notBefore, before] {
-            body.write(UInt64(time.map { max(1, $0.milliseconds) } ?? 0))
+            body.write(UInt64(time.map { max(0, $0.milliseconds) + 1 } ?? 0))
         }
         return Self.seal(of: cluster).text(of: body.bytes)
     }
@@ -48,8 +48,8 @@ package struct GrepCursor: Equatable {
         else { throw Self.invalid }
         guard fingerprint == Self.fingerprint(of: query, cluster) else { throw Self.queryMismatch }
         self.position = position
-        notBefore = start == 0 ? nil : WallTime(milliseconds: start)
-        before = end == 0 ? nil : WallTime(milliseconds: end)
+        notBefore = start == 0 ? nil : WallTime(milliseconds: start - 1)
+        before = end == 0 ? nil : WallTime(milliseconds: end - 1)
     }
 
     init(_ position: GrepPosition, notBefore: WallTime?, before: WallTime? = nil) {

@@ -17,7 +17,7 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     var allowsStale = false
     /// For a confirmation, the hits to confirm, in order. The replica replies only for keys of
     /// which it has a newer version (rule G5).
-    var unconfirmed: [GrepQuery.KeyVersion]?
+    var unconfirmed: [UnconfirmedHit]?
     /// The maximum size of the first batch; nil for no limit.
     var allowance: Int?
 
@@ -60,7 +60,7 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
             guard let read = KeyScope(reading: &reader) else { return nil }
             scope = read
         }
-        let unconfirmed = flags & 16 == 0 ? nil : [GrepQuery.KeyVersion](reading: &reader)
+        let unconfirmed = flags & 16 == 0 ? nil : [UnconfirmedHit](reading: &reader)
         guard flags & 16 == 0 || unconfirmed != nil else { return nil }
         let allowance = flags & 32 == 0 ? nil : reader.readCount()
         guard flags & 32 == 0 || allowance != nil else { return nil }
@@ -101,12 +101,13 @@ extension KeyScope {
     }
 }
 
-extension [GrepQuery.KeyVersion] {
+extension [UnconfirmedHit] {
     fileprivate func write(to body: inout ByteWriter) {
         body.write(UInt32(count))
         for item in self {
             body.write(uint16Prefixed: item.key.bytes)
             body.write(item.version)
+            body.write(UInt64(item.recordTime.map { $0.nanoseconds + 1 } ?? 0))
         }
     }
 
@@ -115,9 +116,11 @@ extension [GrepQuery.KeyVersion] {
         self = []
         for _ in 0..<count {
             guard let key = reader.readUInt16Prefixed(), (1...Key.maxLength).contains(key.count),
-                let version = reader.readVersion()
+                let version = reader.readVersion(),
+                let time = reader.readUInt64().flatMap(Int64.init(exactly:))
             else { return nil }
-            append(GrepQuery.KeyVersion(Key([UInt8](key)), version))
+            let recordTime = RecordTime(nanoseconds: time - 1)
+            append(UnconfirmedHit(key: Key([UInt8](key)), version: version, recordTime: recordTime))
         }
     }
 }

@@ -6,19 +6,22 @@ import GrepvineReplication
 struct OwnerRanking {
     /// How suitable a member is, best first.
     enum Rank: Int {
-        case preferred, responsiveInZone, responsive, unresponsive, unavailable
+        case responsiveInZone, responsive, unresponsive, unavailable
     }
 
     private let topology: Topology
-    private var ranks: [Rank]
+    private let ranks: [Rank]
+    private let cost: SearchCost
     /// This node's index in the topology, and the partitions that it cannot search.
     private let local: Int?
     private let unavailableLocally: PartitionSet
     /// The partitions assigned to each member.
     private var parts: [PartitionSet]
+    /// The cost of those partitions, for each member.
+    private var loads: [Int]
 
     init(
-        _ topology: Topology, for partitions: [Partition], excluding: [NodeID],
+        _ topology: Topology, for partitions: [Partition], excluding: [NodeID], cost: SearchCost,
         _ hedging: GrepHedging, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) {
         var ranks: [Rank] = []
@@ -42,11 +45,7 @@ struct OwnerRanking {
         (self.topology, self.ranks, unavailableLocally) = (topology, ranks, unavailable)
         local = topology.position(of: context.id)
         parts = Array(repeating: PartitionSet(), count: ranks.count)
-    }
-
-    /// Makes this node the first choice for its partitions, unless it is slow.
-    mutating func preferLocal() {
-        if let local, ranks[local] == .responsiveInZone { ranks[local] = .preferred }
+        (self.cost, loads) = (cost, Array(repeating: 0, count: ranks.count))
     }
 
     /// The partitions of each member that was assigned any.
@@ -55,8 +54,9 @@ struct OwnerRanking {
             uniqueKeysWithValues: zip(topology.members.map(\.id), parts).filter { !$0.1.isEmpty })
     }
 
-    /// Assigns a partition to the best of its owners. Owners of equal rank are taken in order of
-    /// preference. Returns false, and assigns nothing, if too few can search it.
+    /// Assigns a partition to the best of its owners. Among owners of equal rank, it takes the one
+    /// that the partition would cost least, and then the preferred one. Returns false, and assigns
+    /// nothing, if too few can search it.
     ///
     /// - Parameters:
     ///   - count: The number of owners needed; nil for all that can search it, and at least one.
@@ -69,15 +69,19 @@ struct OwnerRanking {
         if isAlone, topology.move(of: partition)?.destination != nil { owners.removeLast() }
         let available = owners.count { rank(at: $0, for: partition, except: taken) != .unavailable }
         guard available >= count ?? 1 else { return false }
-        var needed = count ?? available
-        var wanted: Rank = local.map { ranks[$0] } == .preferred ? .preferred : .responsiveInZone
-        while needed > 0 {
-            for position in owners
-            where needed > 0 && rank(at: position, for: partition, except: taken) == wanted {
-                parts[Int(topology.owners.indexes[position])].insert(partition)
-                needed -= 1
+        for _ in 0..<(count ?? available) {
+            var best = (rank: Rank.unavailable.rawValue, cost: 0, member: 0)
+            for position in owners {
+                let member = Int(topology.owners.indexes[position])
+                let rank = rank(at: position, for: partition, except: taken).rawValue
+                // This node needs no messages, so it is the first to take part.
+                let cost = loads[member] > 0 || member == local ? loads[member] : cost.ofOwner
+                if (rank, cost) < (best.rank, best.cost), !parts[member].contains(partition) {
+                    best = (rank, cost, member)
+                }
             }
-            wanted = Rank(rawValue: wanted.rawValue + 1) ?? .unavailable
+            parts[best.member].insert(partition)
+            loads[best.member] += cost.ofPartition
         }
         return true
     }

@@ -58,9 +58,10 @@ struct LocalKeyTotals {
             ranking.largest[Key(Array(record.key))] = row
         }
         for (record, bytes) in sizes {
-            let rest = record.key[query.prefix.count...].prefix(Self.maxFolderLength)
-            let end = rest.firstIndex { $0 == UInt8(ascii: ":") || $0 == UInt8(ascii: "/") }
-            let name: [UInt8] = end.map { Array(rest[...$0]) } ?? []
+            let start = query.prefix.count
+            let key = UnsafeRawBufferPointer(
+                rebasing: record.key.prefix(start + Self.maxFolderLength))
+            let name = Array(key[start..<KeyFolder.end(in: key, from: start)])
             ranking.prefixes[Key(name), default: .init()].add(.init(amount: bytes, count: 1))
         }
         ranking.trim()

@@ -82,6 +82,7 @@ final class FollowedQuery {
             let isHit = matcher.search(
                 value: record.value, key: record.key, version: record.version, after: nil,
                 into: &hits)
+            if isHit { matcher.projection?.apply(toLastOf: &hits, record.value) }
             return isHit ? .hit : .noHit
         }
     }

@@ -13,6 +13,7 @@ package struct CountTable {
         /// Hits for whose value the table had no room.
         case dropped
         case untested
+        case untimed
     }
 
     private var entries: [(start: UInt32, length: UInt32, count: Int)] = []
@@ -23,7 +24,7 @@ package struct CountTable {
     /// The entry that was counted last, which is often the next one too.
     private var last = 0
     private let seed: UInt64
-    private var tallies = InlineArray<4, Int>(repeating: 0)
+    private var tallies = InlineArray<5, Int>(repeating: 0)
 
     private static let valueTag = UInt8.max
 
@@ -55,6 +56,13 @@ package struct CountTable {
             last = entry
         }
         entries[last].count &+= count
+    }
+
+    /// Adds to the empty value, in a table that has no other.
+    @inline(__always)
+    mutating func addToOnlyGroup(_ count: Int) {
+        if entries.isEmpty { return add(UnsafeRawBufferPointer(start: nil, count: 0), count) }
+        entries[0].count &+= count
     }
 
     /// Adds to the group with a name that another node has sent.
@@ -101,7 +109,7 @@ package struct CountTable {
         if query.grouping == .total, entries.isEmpty { summary.counts = [GrepCount([], count: 0)] }
         summary.limitReached = entries.count > limit
         (summary.unreadableValues, summary.ungrouped) = (self[.unreadable], self[.ungrouped])
-        summary.untestedValues = self[.untested]
+        (summary.untestedValues, summary.untimedValues) = (self[.untested], self[.untimed])
         if self[.dropped] > 0 { summary.reasons.insert(.groups) }
     }
 

@@ -12,9 +12,10 @@ struct HitCounter {
     let readsLines: Bool
     private var extractor: JSONExtractor?
     /// The length of the query's prefix, if the groups are prefixes.
-    private var prefixLength: Int?
+    private var prefixLength = 0
     /// The milliseconds of an interval, if the groups are intervals.
     private var interval: Int64?
+    private let isTotal: Bool
     private let countsMatches: Bool
     private let decodesValues: Bool
 
@@ -28,6 +29,7 @@ struct HitCounter {
         case .total, .match, nil: break
         }
         (readsValues, readsLines) = (extractor != nil, query.grouping == .match)
+        isTotal = query.grouping == .total
         (countsMatches, decodesValues) = (query.output == .matchCounts, query.target == .values)
     }
 
@@ -37,20 +39,28 @@ struct HitCounter {
     /// Counts a matching document. `value` is needed only if `readsValues`, and not for a
     /// collection, whose elements are counted as they are selected.
     @inline(__always)
-    mutating func add(_ record: RecordView, value: UnsafeRawBufferPointer?, count: Int) {
+    mutating func add(
+        _ record: RecordView, value: UnsafeRawBufferPointer?, at time: RecordTime?, count: Int
+    ) {
         if readsValues {
-            if let value, !addValues(in: value) { table[.ungrouped] += 1 }
+            guard let value else { return }
+            let isFound = extractor?.forEachValue(inString: value) { table.add($0, 1) }
+            if isFound != true { table[.ungrouped] += 1 }
+        } else if isTotal {
+            table.addToOnlyGroup(count)
         } else if let interval {
-            let start = record.clock.wall.milliseconds / interval * interval
+            let start = (time?.wall ?? record.clock.wall).milliseconds / interval * interval
             withUnsafeBytes(of: start.bigEndian) { table.add($0, count) }
         } else {
             let key = record.key
-            let end = prefixLength.map { start in
-                key[start...].firstIndex { $0 == UInt8(ascii: ":") || $0 == UInt8(ascii: "/") }
-                    .map { $0 + 1 } ?? start
-            }
-            table.add(UnsafeRawBufferPointer(rebasing: key[..<(end ?? 0)]), count)
+            let end = KeyFolder.end(in: key, from: prefixLength)
+            table.add(UnsafeRawBufferPointer(rebasing: key[..<end]), count)
         }
+    }
+
+    /// Counts the matches in a value that is one line.
+    mutating func addMatches(inLine value: UnsafeRawBufferPointer, _ matcher: inout LineMatcher) {
+        matcher.forEachMatch(inLine: value) { table.add($0, 1) }
     }
 
     /// Counts the last of `hits`, which is that of `record`, and removes it.
@@ -61,6 +71,7 @@ struct HitCounter {
         let totals = hits.entries[hits.count - 1].totals
         if decodesValues, totals.encodings.isUnreadable { table[.unreadable] += 1 }
         if totals.encodings.contains(.untested) { table[.untested] += 1 }
+        if totals.encodings.contains(.untimed) { table[.untimed] += 1 }
         if readsLines {
             hits.forEachLine(ofHit: hits.count - 1) { line in
                 for match in line.matches where !match.isEmpty {
@@ -68,7 +79,8 @@ struct HitCounter {
                 }
             }
         } else if totals.matchingLines > 0 {
-            add(record, value: value, count: countsMatches ? totals.matches : totals.matchingLines)
+            let count = countsMatches ? totals.matches : totals.matchingLines
+            add(record, value: value, at: totals.recordTime, count: count)
         }
         hits.removeLast()
     }
@@ -96,16 +108,7 @@ struct HitCounter {
         table.removeAll()
     }
 
-    /// Counts the values that the path selects in a string's document.
-    private mutating func addValues(in document: UnsafeRawBufferPointer) -> Bool {
-        if let isFound = extract(from: document) { return isFound }
-        guard decodesValues, ValueForms(of: document) == .encoded else { return false }
-        return DecodedValue(document).content?.withUnsafeBytes { extract(from: $0) } ?? false
-    }
-
-    private mutating func extract(from text: UnsafeRawBufferPointer, isFields: Bool = false)
-        -> Bool?
-    {
+    private mutating func extract(from text: UnsafeRawBufferPointer, isFields: Bool) -> Bool? {
         extractor?.forEachValue(in: text, isFields: isFields) { table.add($0, 1) }
     }
 }

@@ -30,7 +30,9 @@ struct UTF8Automaton: Sendable {
     private(set) var invalidAfterPrefix: [UInt16: UInt16] = [:]
 
     init(_ sets: [ScalarSet], hasWordAssertions: Bool) throws(PatternError) {
-        var builder = UTF8AutomatonBuilder()
+        let hasWords =
+            hasWordAssertions || sets.contains { $0.ranges.last == UnicodeSets.word.ranges.last }
+        var builder = hasWords ? UTF8AutomatonBuilder.withWords : UTF8AutomatonBuilder()
         for set in sets { roots.append(try builder.root(of: set)) }
         lineEnd = builder.lineEnd()
         if hasWordAssertions {
@@ -66,8 +68,13 @@ struct UTF8Automaton: Sendable {
             classes.append(UInt8(firsts.count - 1))
         }
         classCount = firsts.count
-        rows.reserveCapacity(wide.count * classCount)
-        for row in wide { for first in firsts { rows.append(row[first]) } }
+        rows = Array(repeating: Self.dead, count: wide.count * classCount)
+        for (number, row) in wide.enumerated() where !row.targets.isEmpty {
+            let last = Int(classes[row.first + row.targets.count - 1])
+            for column in Int(classes[row.first])...last {
+                rows[number * classCount + column] = row[firsts[column]]
+            }
+        }
     }
 }
 
@@ -104,6 +111,17 @@ private struct UTF8AutomatonBuilder {
     /// Element n is the automaton state that accepts any n UTF-8 continuation bytes, for n from 1
     /// to 3.
     private var anyTail: [UInt16] = [UTF8Automaton.accept]
+    /// The targets of the bytes outside ASCII, for the sets that have been added. Classes such as
+    /// `\w` and `[\w.-]` share them.
+    private var leads: [(scalars: [ClosedRange<UInt32>], targets: ArraySlice<UInt16>)] = []
+
+    /// A builder that has the states of the word characters and of the others, which take longer to
+    /// build than most searches of an index.
+    static let withWords: UTF8AutomatonBuilder = {
+        var builder = UTF8AutomatonBuilder()
+        for set in [UnicodeSets.word, UnicodeSets.notWordInLine] { _ = try? builder.root(of: set) }
+        return builder
+    }()
 
     init() {
         for _ in 1...3 {
@@ -119,10 +137,20 @@ private struct UTF8AutomatonBuilder {
                 row[Int(byte)] = UTF8Automaton.accept
             }
         }
-        for byte in 0xc2...0xdf { row[byte] = tail(of: set, UInt32(byte & 0x1f) << 6, 1, 0x80) }
-        for byte in 0xe0...0xef { row[byte] = tail(of: set, UInt32(byte & 0xf) << 12, 2, 0x800) }
-        for byte in 0xf0...0xf4 {
-            row[byte] = tail(of: set, UInt32(byte & 7) << 18, 3, 0x1_0000)
+        let scalars = set.ranges(touching: 0x80...0x10_ffff).map {
+            $0.clamped(to: 0x80...0x10_ffff)
+        }
+        if let known = leads.first(where: { $0.scalars == scalars }) {
+            row[0x80...] = known.targets
+        } else {
+            for byte in 0xc2...0xdf { row[byte] = tail(of: set, UInt32(byte & 0x1f) << 6, 1, 0x80) }
+            for byte in 0xe0...0xef {
+                row[byte] = tail(of: set, UInt32(byte & 0xf) << 12, 2, 0x800)
+            }
+            for byte in 0xf0...0xf4 {
+                row[byte] = tail(of: set, UInt32(byte & 7) << 18, 3, 0x1_0000)
+            }
+            if leads.count < 16 { leads.append((scalars, row[0x80...])) }
         }
         guard internCount <= PatternLimits.maxUTF8States else {
             throw PatternError(

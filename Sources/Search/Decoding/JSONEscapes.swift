@@ -49,11 +49,11 @@ package enum JSONEscapes {
     @inline(__always)
     static func first(
         in bytes: UnsafeRawBufferPointer, from start: Int,
-        where isWanted: (_ scalar: UInt32, _ lastByte: UInt8) -> Bool = { _, _ in true }
+        where isWanted: (Escape) -> Bool = { _ in true }
     ) -> Int? {
         var index = start
         while let (offset, escape) = unsafe find(in: bytes, from: index) {
-            if unsafe isWanted(escape.scalar, bytes[escape.end - 1]) { return offset }
+            if isWanted(escape) { return offset }
             index = escape.end
         }
         return nil
@@ -61,7 +61,7 @@ package enum JSONEscapes {
 
     /// Returns the next escape sequence and its offset.
     @inline(__always)
-    private static func find(in bytes: UnsafeRawBufferPointer, from start: Int) -> (Int, Escape)? {
+    static func find(in bytes: UnsafeRawBufferPointer, from start: Int) -> (Int, Escape)? {
         var index = start
         while true {
             // In most scripts, one escape follows another.
@@ -108,22 +108,17 @@ package enum JSONEscapes {
         var (copied, next) = (0, 0)
         while next < text.count, let found = unsafe first(in: text, from: next) {
             let lineEnd = unsafe text.lineFeed(from: found, to: text.count)
-            var index = unsafe text.first(
-                of: quote, from: text.lineStart(of: found, from: next), to: lineEnd)
-            var end = lineEnd
-            while end > index, unsafe text[end - 1] != quote { end -= 1 }
-            let quoted = unsafe text.part(0..<end)
+            let span = unsafe quotedPart(
+                ofLine: text.lineStart(of: found, from: next)..<lineEnd, in: text)
+            var index = span.lowerBound
+            let quoted = unsafe text.part(0..<span.upperBound)
             while let (start, escape) = unsafe find(in: quoted, from: index) {
                 if copied == 0 { output.reserveCapacity(text.count) }
                 if copied < start {
                     unsafe append(text.part(copied..<start), to: &output, isAbridged)
                 }
                 let place = output.count
-                if escape.scalar == 10 {
-                    output += [UInt8].lineFeedSymbol
-                } else {
-                    UTF8Decoding.forEachByte(of: escape.scalar) { output.append($0) }
-                }
+                append(escape.scalar, to: &output)
                 didReplace(start..<escape.end, place..<output.count)
                 (copied, index) = (escape.end, escape.end)
             }
@@ -132,6 +127,50 @@ package enum JSONEscapes {
         guard copied > 0 else { return nil }
         unsafe append(text.part(copied..<text.count), to: &output, isAbridged)
         return output
+    }
+
+    /// Returns the range from the first to the last quotation mark of a line.
+    static func quotedPart(ofLine line: Range<Int>, in text: UnsafeRawBufferPointer) -> Range<Int> {
+        let start = unsafe text.first(of: quote, from: line.lowerBound, to: line.upperBound)
+        var end = line.upperBound
+        while end > start, unsafe text[end - 1] != quote { end -= 1 }
+        return start..<end
+    }
+
+    /// Appends a part of a line without the escapes in `quoted`, which is the line's `quotedPart`.
+    static func append(
+        _ range: Range<Int>, of line: UnsafeRawBufferPointer, quoted: Range<Int>,
+        to output: inout [UInt8]
+    ) {
+        let text = unsafe line.part(0..<min(range.upperBound, quoted.upperBound))
+        var copied = range.lowerBound
+        while let (start, escape) = unsafe find(in: text, from: max(copied, quoted.lowerBound)) {
+            unsafe output.append(raw: line.part(copied..<start))
+            append(escape.scalar, to: &output)
+            copied = escape.end
+        }
+        unsafe output.append(raw: line.part(copied..<range.upperBound))
+    }
+
+    /// Returns whether removing the escapes of a text may form new ones.
+    static func mayBeNested(_ text: UnsafeRawBufferPointer) -> Bool {
+        var index = unsafe text.first(of: backslash, from: 0, to: text.count)
+        while index + 1 < text.count {
+            let escape = unsafe escape(in: text, at: index)
+            let next = escape?.end ?? index + 1
+            if escape == nil || escape?.scalar == UInt32(backslash), next < text.count,
+                unsafe #"\"/bfnrtu"#.utf8.contains(text[next])
+            {
+                return true
+            }
+            index = unsafe text.first(of: backslash, from: next, to: text.count)
+        }
+        return false
+    }
+
+    @inline(__always)
+    private static func append(_ scalar: UInt32, to output: inout [UInt8]) {
+        UTF8Decoding.forEachByte(of: scalar == 10 ? .lineFeedSymbol : scalar) { output.append($0) }
     }
 
     /// Appends the text between two escapes. Abridged, it keeps seven scalars at each end.

@@ -6,7 +6,7 @@ import GrepvineDistCore
 /// A line is replaced only by a spelling that matches, so no matching line is lost.
 struct LineSpeller: Sendable {
     /// Whether the result depends on the matches within a line.
-    private let needsMatches: Bool
+    let needsMatches: Bool
     private let showsOriginals: Bool
     private let detectsBinary: Bool
 
@@ -19,10 +19,12 @@ struct LineSpeller: Sendable {
 
     /// Replaces the lines whose matches come from another spelling. Returns nil if there are none.
     ///
-    /// - Parameter isProbe: Whether to return an empty text as soon as a line may be replaced.
+    /// - Parameters:
+    ///   - isProbe: Whether to return an empty text as soon as a line may be replaced.
+    ///   - isKnownMatch: For a text of one line, whether it matches as it is; nil if unknown.
     func respell(
         _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText], isProbe: Bool,
-        _ finder: inout LineFinder
+        isKnownMatch: Bool?, _ finder: inout LineFinder
     ) -> DecodedText? {
         if case .everyLine = finder.strategy { return nil }
         var result = DecodedText(bytes: [], encodings: [])
@@ -53,7 +55,11 @@ struct LineSpeller: Sendable {
                     unsafe start..<$0.lineFeed(from: start, to: $0.count)
                 }
             }
-            let isMatch = unsafe finder.hasMatchingLine(line)
+            let isMatch = unsafe isKnownMatch ?? finder.hasMatchingLine(line)
+            guard unsafe isMatch || !expansions.isEmpty || finder.matchesNearEscapes(of: line)
+            else {
+                continue
+            }
             if isMatch {
                 guard needsMatches,
                     unsafe !expansions.isEmpty || escapesMoveMatches(in: line, &finder),
@@ -172,20 +178,15 @@ struct LineSpeller: Sendable {
         _ escapes: SignificantEscapes
     ) -> Int? {
         let checksLetters = isMatch && needsMatches
-        var next = start
-        while let offset = unsafe JSONEscapes.first(
-            in: text, from: next,
-            where: { scalar, last in
-                escapes.contains(scalar, last) || checksLetters && scalar != last
-            }), let (scalar, end) = unsafe JSONEscapes.escape(in: text, at: offset)
-        {
-            // Most log records end with a line feed, which does not justify a search for ranges.
-            let endsRecord = unsafe scalar == 10 && text[end...].first == UInt8(ascii: "\"")
-            if unsafe !endsRecord || !showsOriginals || escapes.contains(scalar, text[end - 1]) {
-                return offset
+        return unsafe JSONEscapes.first(in: text, from: start) { escape in
+            if unsafe escapes.contains(escape, in: text) { return true }
+            let last = unsafe text[escape.end - 1]
+            guard checksLetters, escape.scalar != last, escapes.mayMatchSpelling(of: last) else {
+                return false
             }
-            next = end
+            // Most log records end with a line feed, which does not justify a search for ranges.
+            return unsafe !showsOriginals || escape.scalar != 10
+                || text[escape.end...].first != UInt8(ascii: "\"")
         }
-        return nil
     }
 }

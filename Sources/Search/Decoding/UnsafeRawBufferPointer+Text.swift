@@ -90,3 +90,8 @@ extension [UInt8] {
     /// U+240A, which stands for a decoded line feed that must not end its line.
     static let lineFeedSymbol: [UInt8] = Array("␊".utf8)
 }
+
+extension UInt32 {
+    /// The scalar of `[UInt8].lineFeedSymbol`.
+    static var lineFeedSymbol: UInt32 { 0x240a }
+}

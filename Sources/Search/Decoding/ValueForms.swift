@@ -4,7 +4,8 @@ import GrepvineDocuments
 /// probe decompresses nothing, so it may report a form that does not exist, but never omits one.
 package enum ValueForms: UInt8, Sendable {
     case plain
-    /// The value has escaped quotation marks, which matter to few patterns.
+    /// The value has escaped quotation marks or line ends, as most log records do. They matter to
+    /// few patterns.
     case quoted
     /// The value has other JSON escapes.
     case escaped
@@ -22,7 +23,10 @@ package enum ValueForms: UInt8, Sendable {
         {
             self = .encoded
         } else if let first = unsafe JSONEscapes.first(in: bytes, from: 0) {
-            let other = unsafe JSONEscapes.first(in: bytes, from: first) { _, last in last != 0x22 }
+            let other = unsafe JSONEscapes.first(in: bytes, from: first) {
+                let last = unsafe Unicode.Scalar(bytes[$0.end - 1])
+                return last != "\"" && last != "n" && last != "r"
+            }
             let php = unsafe bytes.first(of: UInt8(ascii: ":"), then: 0x5c, after: 1) {
                 unsafe Self.followsPHPLength($0 + 1, in: bytes)
             }

@@ -13,13 +13,18 @@ package struct DocumentSelector: Sendable {
         keys = KeySelector(query)
         scope = query.scope
         contentType = query.filter.contentType
-        (notBefore, before) = (query.filter.notBefore, query.filter.before)
+        // The bounds of a time field can be tested only with the value.
+        (notBefore, before) =
+            query.timeField == nil ? (query.filter.notBefore, query.filter.before) : (nil, nil)
     }
 
     package var hasTimeBounds: Bool { notBefore != nil || before != nil }
 
-    package var admitsAllDocuments: Bool {
-        !hasTimeBounds && scope == nil && contentType == nil && keys.admitsAllKeys
+    package var admitsAllDocuments: Bool { admitsWholePrefix && keys.admitsAllKeys }
+
+    /// Whether a document with the query's prefix passes all filters.
+    package var admitsWholePrefix: Bool {
+        !hasTimeBounds && scope == nil && contentType == nil && keys.admitsWholePrefix
     }
 
     /// Returns whether any time from `oldest` to `newest` is within the query's bounds.

@@ -22,7 +22,7 @@ final class JSONEvaluator {
     private static let maxNodes = 1 << 20
     private static let maxComputedRegexes = 64
 
-    private let root: JSONNode
+    let root: JSONNode
     private let isFields: Bool
     private let embedded: EmbeddedDocuments
     private var work = 0
@@ -47,6 +47,9 @@ final class JSONEvaluator {
 
     /// Returns whether a condition holds, or nil if it cannot be tested.
     func test(_ expression: JSONExpression) -> Bool? { try? holds(expression, at: root) }
+
+    /// Forgets the results of earlier queries, before one that was parsed from another text.
+    func reset() { (absoluteResults, heldNodes) = ([:], 0) }
 
     /// Calls `body` with each selected node and returns whether there is one. Returns nil, without
     /// any call, if the query cannot be evaluated.

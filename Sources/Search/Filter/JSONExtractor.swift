@@ -10,7 +10,22 @@ package struct JSONExtractor: Sendable {
 
     /// - Parameter isRaw: Whether the path steps only into strings that hold plain JSON.
     package init(_ path: String, isRaw: Bool = false) throws(PatternError) {
-        (query, scope) = (try JSONQuery(path), isRaw ? .json : .encoded)
+        self.init(try JSONQuery(path), isRaw: isRaw)
+    }
+
+    /// Returns the extractors of `GrepQuery.timeField`, in order of preference.
+    package static func all(timeField: String, isRaw: Bool = false) throws(PatternError) -> [Self] {
+        let path = try JSONQuery(field: timeField)
+        guard path.isSingular else {
+            throw PatternError("the time field '\(timeField)' must select one member", at: 0)
+        }
+        return [path, JSONQuery(dottedName: timeField)].compactMap {
+            $0.map { Self($0, isRaw: isRaw) }
+        }
+    }
+
+    private init(_ query: JSONQuery, isRaw: Bool) {
+        (self.query, scope) = (query, isRaw ? .json : .encoded)
         // Two descendant segments can select a node repeatedly, but the matcher reports it once.
         if query.segments.count(where: \.isDescendant) <= 1, let path = query.onePassPath() {
             hasFastPath = matcher.add(path, number: 0)
@@ -42,6 +57,17 @@ package struct JSONExtractor: Sendable {
             }
         }
         return count > 0
+    }
+
+    /// Calls `body` for each value in the document of a stored string, which may be encoded.
+    package mutating func forEachValue(
+        inString value: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+    ) -> Bool {
+        if let isFound = unsafe forEachValue(in: value, body) { return isFound }
+        guard scope == .encoded, unsafe ValueForms(of: value) == .encoded else { return false }
+        return unsafe DecodedValue(value).content?.withUnsafeBytes {
+            unsafe forEachValue(in: $0, body)
+        } ?? false
     }
 
     @inline(never)

@@ -87,7 +87,7 @@ package struct JSONFilter: Sendable {
         requiredStrings.prefix(8).map { clause in
             ByteSequences(
                 clause.map { string in
-                    var sets = Literal(string).byteSets
+                    var sets = string.map { ByteSet([$0]) }
                     if string.last == UInt8(ascii: "\"") {
                         sets[sets.count - 1].insert(UInt8(ascii: "\\"))
                     }
@@ -98,7 +98,8 @@ package struct JSONFilter: Sendable {
 
     /// Scans for the required string that is rarest in `sample`.
     mutating func adapt(to sample: ByteSample) {
-        prefilter = sample.bestPrefilter(among: scannableStrings)
+        let choices = scannableStrings
+        prefilter = sample.rarest(of: choices).map { Prefilter(choices[$0], for: sample) }
     }
 
     /// Returns whether the document can be tested and the expression holds.
@@ -277,10 +278,9 @@ extension JSONExpression {
             .comparison(.literal(let value), let comparison, .query(let query)):
             return (comparison == .equal ? value.clauses : []) + query.clauses(withNames: withNames)
         case .regex(.query(let query), let regex):
-            let choices = RequiredLiterals(regex.syntax).choices.filter { literals in
-                literals.allSatisfy { $0 == Literal($0.bytes) && $0.bytes.needsNoEscape }
-            }
-            return choices.map { $0.map(\.bytes) } + query.clauses(withNames: withNames)
+            let choices = RequiredByteSequences.literals(of: regex.syntax, foldsCase: false)
+            return choices.filter { $0.allSatisfy(\.needsNoEscape) }
+                + query.clauses(withNames: withNames)
         case .comparison, .regex, .computedRegex: return []
         }
     }

@@ -99,6 +99,32 @@ extension JSONQuery {
         self = try parser.parseQuery()
     }
 
+    /// Parses a field: a JSON path, which may lack its `$.`, or any names between dots.
+    init(field: String) throws(PatternError) {
+        if field.hasPrefix("$") || field.contains("[") {
+            let root = field.hasPrefix("$") ? "" : field.hasPrefix("[") ? "$" : "$."
+            do { self = try JSONQuery(root + field) } catch {
+                let position = max(0, error.position - root.count)
+                throw PatternError("in the field '\(field)': \(error.message)", at: position)
+            }
+            return
+        }
+        let names = field.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+        guard !names.contains(where: \.isEmpty) else {
+            throw PatternError("the field '\(field)' has an empty name", at: 0)
+        }
+        self.init(
+            segments: names.map { Segment(selectors: [.name(Array($0))], isDescendant: false) },
+            isRelative: false, position: 0)
+    }
+
+    /// Returns the path of a member whose own name is a field with dots; nil for any other field.
+    init?(dottedName field: String) {
+        guard field.contains("."), !field.hasPrefix("$"), !field.contains("[") else { return nil }
+        let segment = Segment(selectors: [.name(Array(field.utf8))], isDescendant: false)
+        self.init(segments: [segment], isRelative: false, position: 0)
+    }
+
     package init(commandPath text: String) throws(PatternError) {
         var parser = try JSONPathParser(text)
         parser.acceptsRedisNames = true

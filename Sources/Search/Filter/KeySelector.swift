@@ -28,14 +28,14 @@ package struct KeySelector: Sendable {
         self.needsMatch = needsMatch
     }
 
-    var admitsAllKeys: Bool { prefix.isEmpty && database == nil && globs.isEmpty }
+    var admitsWholePrefix: Bool { database == nil && globs.isEmpty }
+    var admitsAllKeys: Bool { prefix.isEmpty && admitsWholePrefix }
 
     /// Returns whether a stored key is selected. The key is copied only if that is necessary.
     func admits(inPlace key: UnsafeRawBufferPointer) -> Bool {
-        if !prefix.isEmpty, unsafe !key.starts(with: prefix) { return false }
-        if globs.isEmpty, database == nil { return true }
-        if globs.isEmpty, unsafe key.first != UInt8(ascii: "@") { return database == 0 }
-        return unsafe admits(Array(key))
+        guard unsafe key.hasPrefix(prefix) else { return false }
+        guard globs.isEmpty else { return unsafe admits(Array(key)) }
+        return unsafe database == nil || database == DatabaseKeyPrefix.split(key.bytes).database
     }
 
     /// Returns whether a stored key, which includes its database's prefix, is selected.

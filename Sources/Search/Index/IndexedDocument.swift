@@ -3,10 +3,10 @@ import GrepvineDistCore
 /// An entry of an index's document table.
 package struct IndexedDocument: Sendable {
     /// The position in key order, which is also the number of the document's block.
-    package let number: UInt32
+    package var number: UInt32 = 0
     /// The offset of the record in the segment.
-    package let offset: UInt32
-    package let attributes: DocumentAttributes
+    package var offset: UInt32 = 0
+    package var attributes = DocumentAttributes(bits: 0)
 }
 
 /// The facts about a document that a search needs before it reads the record, in 16 bits.
@@ -26,7 +26,8 @@ package struct DocumentAttributes: Sendable {
     /// The number of 64-byte cache lines that the record touches, at most 8.
     package var cacheLines: Int { Int(bits >> 10) % Self.maxCacheLines + 1 }
 
-    package var forms: ValueForms { ValueForms(bits: UInt8(bits >> 13)) }
+    package var forms: ValueForms { ValueForms(bits: formBits) }
+    var formBits: UInt8 { UInt8(bits >> 13 & 3) }
 
     /// Whether the value is indexed in slices, each of which is a block of its own.
     package var isSliced: Bool { bits >> 15 == 1 }

@@ -28,11 +28,17 @@ struct RequiredStrings {
         case .look(let looks):
             exact = looks.isDisjoint(with: [.lineStart, .lineEnd]) ? [[]] : [[10]]
         case .scalars(let set): exact = Self.strings(of: set)
-        case .concatenation(let items): concatenate(Self.flattened(items).map(RequiredStrings.init))
+        case .concatenation(let items):
+            concatenate(
+                RegexAST.map(Self.flattened(items), text: Self.init(text:), other: Self.init(_:)))
         case .alternation(let branches): alternate(branches.map(RequiredStrings.init))
         case .repetition(let item, let minCount, let maxCount, _):
             repeatItem(RequiredStrings(item), minCount: minCount, maxCount: maxCount)
         }
+    }
+
+    private init(text: [UInt8]) {
+        exact = [text.map { UInt8(CaseFoldTable.shared.folded(UInt32($0))) }]
     }
 
     /// The distinct clauses (sets of alternative strings) that the index can evaluate, because each

@@ -18,7 +18,6 @@
     private var sliceSize: Int
     private var table: DocumentTableBuilder
     private var partialRecords: Set<Int> = []
-    private var hasCompressedValues = false
 
     /// - Parameter segment: The used bytes of the segment. They must stay valid until `finish`.
     package init(_ segment: UnsafeRawBufferPointer, sliceSize: Int) {
@@ -30,10 +29,7 @@
         table = unsafe DocumentTableBuilder(segment)
     }
 
-    package mutating func add(
-        _ input: IndexInput, isPartial: Bool = false, isCompressed: Bool = false
-    ) {
-        if isCompressed { hasCompressedValues = true }
+    package mutating func add(_ input: IndexInput, isPartial: Bool = false) {
         table.add(input)
         if isPartial { partialRecords.insert(input.record.lowerBound) }
     }
@@ -99,7 +95,6 @@
             storedBytes, parts.documents.count / TrigramIndexView.documentBytes,
             parts.slices.count / TrigramIndexView.sliceBytes,
             textBytes / 8, termBits, writer.layout.hashCount, writer.layout.sharedBytes,
-            hasCompressedValues ? 1 : 0,
         ] { parts.header.append(littleEndian: UInt32(clamping: field)) }
         return parts
     }

@@ -10,14 +10,13 @@ package import GrepvineDistCore
 package struct TrigramIndexView: Sendable {
     static let documentBytes = 6
     static let sliceBytes = 12
-    private static let headerBytes = 32
+    private static let headerBytes = 28
     package static let minRecordBytes = 32
 
     /// The number of segment bytes covered: the segment's length when the index was built.
     package let segmentBytes: Int
     /// The size of the covered records without compression.
     package let originalBytes: Int
-    package let hasCompressedValues: Bool
     package let documentCount: Int
     /// The number of documents and slices.
     package let blockCount: Int
@@ -32,7 +31,6 @@ package struct TrigramIndexView: Sendable {
         func field(_ number: Int) -> Int { Int(header.uint32(4 * number)) }
         (segmentBytes, originalBytes) = (field(0), field(3) * 8)
         (documentCount, blockCount) = (field(1), field(1) + field(2))
-        hasCompressedValues = field(7) != 0
         layout = SignatureLayout(
             blockCount: blockCount, termBits: field(4), hashCount: field(5), sharedBytes: field(6))
         (documentTable, sliceTable, presentTerms) = (section(1), section(2), section(3))
@@ -63,43 +61,49 @@ package struct TrigramIndexView: Sendable {
         let owned = partitions.words
         var next = range.lowerBound
         let end = min(range.upperBound, documentCount)
-        var (ahead, loading) = (next, 0)
-        while next < end, found.count < limit {
-            // The entries of few candidates are far apart, so some are requested in advance.
-            while loading < 12, let document = candidates.first(in: ahead..<end) {
+        var ahead = next
+        var (batch, count) = (InlineArray<128, IndexedDocument>(repeating: .init()), 0)
+        func flush() {
+            unsafe batch.span.extracting(first: count).withUnsafeBufferPointer {
+                unsafe found.append(contentsOf: $0)
+            }
+            count = 0
+        }
+        while found.count + count < limit, let start = candidates.first(in: min(next, end)..<end) {
+            let (first, last) = (start & ~63, min(end, (start | 63) + 1))
+            var members = candidates.words[start >> 6] & UInt64.max << UInt64(start - first)
+            members &= UInt64.max >> UInt64(64 - (last - first))
+            // The entries of few candidates are far apart, so they are requested in advance.
+            let horizon = min(end, last + 4096)
+            ahead = max(ahead, last)
+            for _ in 0..<min(members.nonzeroBitCount + 1, 6) {
+                guard let document = candidates.first(in: min(ahead, horizon)..<horizon)
+                else { break }
                 unsafe grepvine_prefetch_line(
                     documentTable.bytes.address(document * Self.documentBytes))
-                (ahead, loading) = (min(end, document + 1), loading + 1)
+                ahead = document + 10
             }
-            if loading < 12 { ahead = end }
-            next = candidates.first(in: next..<end) ?? end
-            guard next < end else { break }
-            let (first, last) = (next & ~63, min(end, (next | 63) + 1))
-            var members = candidates.words[next >> 6] & UInt64.max << UInt64(next - first)
-            members &= UInt64.max >> UInt64(64 - (last - first))
             // A branch on each document's partition would be mispredicted too often.
-            var wanted: UInt64 = 0
-            while members != 0 {
-                let bit = members.trailingZeroBitCount
-                let partition = attributes(of: first &+ bit).bits & 1023
+            let room = limit - found.count
+            while members != 0, count < room {
+                let number = first &+ members.trailingZeroBitCount
+                let document = IndexedDocument(
+                    number: UInt32(truncatingIfNeeded: number),
+                    offset: UInt32(
+                        truncatingIfNeeded: documentTable.uint32(number &* Self.documentBytes)),
+                    attributes: attributes(of: number))
+                let partition = document.attributes.bits & 1023
                 let isOwned = owned[Int(partition >> 6)] &>> UInt64(partition) & 1
-                wanted |= isOwned &<< UInt64(truncatingIfNeeded: bit)
+                batch[count] = document
+                count &+=
+                    Int(truncatingIfNeeded: isOwned) & (document.offset < segmentBytes ? 1 : 0)
                 members &= members &- 1
-                loading &-= 1
             }
-            while wanted != 0, found.count < limit {
-                let number = first + wanted.trailingZeroBitCount
-                wanted &= wanted &- 1
-                guard let offset = document(number) else { continue }
-                found.append(
-                    IndexedDocument(
-                        number: UInt32(number), offset: UInt32(offset),
-                        attributes: attributes(of: number)))
-            }
-            next = wanted == 0 ? last : first + wanted.trailingZeroBitCount
-            if loading < 0 { (ahead, loading) = (next, 0) }
+            if count >= 64 { flush() }
+            next = members == 0 ? last : first + members.trailingZeroBitCount
         }
-        range = (next < end ? next : range.upperBound)..<range.upperBound
+        flush()
+        range = (found.count >= limit && next < end ? next : range.upperBound)..<range.upperBound
     }
 
     @inline(__always)
@@ -108,20 +112,23 @@ package struct TrigramIndexView: Sendable {
         return DocumentAttributes(bits: UInt16(truncatingIfNeeded: bits))
     }
 
-    /// Removes the documents in whose stored bytes a prefilter found nothing, if that decides.
+    /// Removes the documents whose forms are at most `decided`, apart from those in `passing`.
     ///
-    /// - Parameter passing: The offsets of the other records, divided by `minRecordBytes`.
+    /// - Parameter passing: Offsets of records, divided by `minRecordBytes`.
     package func removeDocuments(
-        from set: inout BlockSet, ruledOutBy prefilter: Prefilter, exceptAt passing: BlockSet
+        from set: inout BlockSet, upTo decided: ValueForms, exceptAt passing: BlockSet
     ) {
-        let decided = prefilter.findsAll(in: .quoted) ? ValueForms.quoted : .plain
-        for first in stride(from: 0, to: documentCount, by: 64) {
+        let highest = decided.rawValue
+        for first in stride(from: 0, to: documentCount, by: 64) where set.words[first / 64] != 0 {
             var removed: UInt64 = 0
             for number in first..<min(documentCount, first + 64) {
-                guard let offset = document(number), !passing.contains(offset / Self.minRecordBytes)
-                else { continue }
-                removed |=
-                    (attributes(of: number).forms.rawValue <= decided.rawValue ? 1 : 0) &<< number
+                // A corrupt offset may remove a document, as it would otherwise be skipped.
+                let offset = min(
+                    segmentBytes, Int(documentTable.uint32(number &* Self.documentBytes)))
+                let unit = UInt(truncatingIfNeeded: offset) / UInt(Self.minRecordBytes)
+                let passes = passing.words[Int(truncatingIfNeeded: unit >> 6)] &>> unit & 1
+                let isDecided: UInt64 = attributes(of: number).formBits <= highest ? 1 : 0
+                removed |= (isDecided & ~passes) &<< number
             }
             set.words[first / 64] &= ~removed
         }

@@ -38,7 +38,10 @@ extension ByteSample {
         let buckets = exactBuckets.map { $0.map(\.nibbleClosure) }
         let table = Prefilter.acceptanceTable(of: buckets)
         let length = table.count / 256
-        var candidates = bytes.indices.dropLast(length).map { (start: $0, buckets: UInt8.max) }
+        var candidates: [(start: Int, buckets: UInt8)] = []
+        // Every offset is a candidate for the first probe, so the counts of the bytes decide it.
+        var histogram = [Int](repeating: 0, count: 256)
+        for byte in bytes { histogram[Int(byte)] += 1 }
         var predicted = buckets.map { _ in Self.predictedBytes }
         var chosen: [Int] = []
         func prediction(for bucket: Int, _ offset: Int) -> Double {
@@ -53,13 +56,22 @@ extension ByteSample {
         while chosen.count < min(length, Prefilter.maxProbes) {
             var best = (offset: 0, cost: Double.infinity)
             for offset in 0..<length where !chosen.contains(offset) {
-                let count = candidates.count { $0.buckets & accepting($0.start, offset) != 0 }
+                let count =
+                    chosen.isEmpty
+                    ? (0..<256).reduce(0) {
+                        $0 + (table[offset * 256 + $1] == 0 ? 0 : histogram[$1])
+                    }
+                    : candidates.count { $0.buckets & accepting($0.start, offset) != 0 }
                 let cost = buckets.indices.reduce(Double(count)) {
                     $0 + prediction(for: $1, offset)
                 }
                 if cost <= best.cost { best = (offset, cost) }
             }
             predicted = buckets.indices.map { prediction(for: $0, best.offset) }
+            if chosen.isEmpty {
+                candidates = bytes.indices.dropLast(length)
+                    .filter { accepting($0, best.offset) != 0 }.map { ($0, UInt8.max) }
+            }
             chosen.append(best.offset)
             candidates = candidates.compactMap { start, buckets in
                 let rest = buckets & accepting(start, best.offset)
@@ -72,10 +84,10 @@ extension ByteSample {
         return chosen
     }
 
-    /// Returns a prefilter for the first of the choices that occur least often in the sample.
-    func bestPrefilter(among choices: [ByteSequences]) -> Prefilter? {
+    /// Returns the index of the first of the choices that occur least often in the sample.
+    func rarest(of choices: [ByteSequences]) -> Int? {
         let counts = choices.map { choices.count > 1 ? occurrences(Prefilter($0)) : 0 }
-        return zip(choices, counts).min { $0.1 < $1.1 }.map { Prefilter($0.0, for: self) }
+        return counts.indices.min { counts[$0] < counts[$1] }
     }
 
     private func occurrences(_ prefilter: Prefilter) -> Int {

@@ -5,16 +5,41 @@ struct ByteSequences: Equatable, Sendable {
     /// Arabic digits in `\d`. A match that has one need not contain any of `sequences`. Listing
     /// every combination of lengths instead would take exponential space.
     private(set) var exceptions: [ByteSet] = []
+    /// Whether the symbol for an escaped line feed may be part of a sequence or an exception.
+    private(set) var hasLineFeedSymbol = false
+    /// Whether no word character follows any of `sequences` in a match. That rules out most of the
+    /// places where a short word occurs.
+    private(set) var endsWord = false
+    /// For the empty sequence, the assertions at its place.
+    private var looks: LookAroundSet = []
 
     /// The sequence of no bytes, which every text contains.
     static let empty = ByteSequences([[]])
     static let maxCount = 64
 
-    init(_ sequences: [[ByteSet]]) { self.sequences = sequences }
+    init(_ sequences: [[ByteSet]]) {
+        self.sequences = sequences
+        hasLineFeedSymbol = !bytes.isASCII
+    }
 
-    /// Creates the sequences of the literals' first bytes.
-    init(literals: [Literal]) {
-        sequences = literals.map { Array($0.byteSets.prefix(Prefilter.maxLength)) }
+    /// Creates the empty sequence at the place of some assertions.
+    init(_ looks: LookAroundSet) { (sequences, self.looks) = ([[]], looks) }
+
+    /// Creates a sequence for each scalar of a small set, and so needs no exceptions. The two cases
+    /// of an ASCII letter share one. Returns nil for any other set.
+    init?(spelling set: ScalarSet) {
+        guard (1...4).contains(set.count) else { return nil }
+        var scalars = set.ranges.flatMap { Array($0) }
+        sequences = []
+        while let scalar = scalars.first {
+            var sets: [ByteSet] = []
+            UTF8Decoding.forEachByte(of: scalar) { sets.append(ByteSet([$0])) }
+            let other = (0x41...0x5a).contains(scalar) ? scalar + 0x20 : scalar
+            if other != scalar, set.contains(other) { sets[0].insert(UInt8(other)) }
+            scalars.removeAll { $0 == scalar || $0 == other }
+            sequences.append(sets)
+        }
+        hasLineFeedSymbol = set.contains(.lineFeedSymbol)
     }
 
     /// Returns nil if the set is empty, or has so much of ASCII that it selects nothing.
@@ -22,7 +47,7 @@ struct ByteSequences: Equatable, Sendable {
         guard let lowest = set.ranges.first.flatMap({ Unicode.Scalar($0.lowerBound) }),
             let shortest = ByteSet.covering(set, length: UTF8.width(lowest)), shortest[0].count < 80
         else { return nil }
-        sequences = [shortest]
+        (sequences, hasLineFeedSymbol) = ([shortest], set.contains(.lineFeedSymbol))
         for length in stride(from: shortest.count + 1, through: 4, by: 1) {
             addExceptions(ByteSet.covering(set, length: length, maxOffsets: 2) ?? [])
         }
@@ -30,13 +55,14 @@ struct ByteSequences: Equatable, Sendable {
 
     /// Returns nil if a part is nil, or the sequences are too many.
     init?(unionOf parts: some Sequence<ByteSequences?>) {
-        sequences = []
+        (sequences, endsWord) = ([], true)
         for part in parts {
             guard let part, sequences.count + part.sequences.count <= Self.maxCount else {
                 return nil
             }
             sequences += part.sequences.filter { !sequences.contains($0) }
-            addExceptions(part.exceptions)
+            addTraits(of: part)
+            endsWord = endsWord && part.endsWord
         }
     }
 
@@ -46,15 +72,38 @@ struct ByteSequences: Equatable, Sendable {
         guard left * right <= max(left, right, Prefilter.bucketCount) else { return nil }
         var product = self
         product.sequences = sequences.flatMap { head in other.sequences.map { head + $0 } }
-        product.addExceptions(other.exceptions)
+        product.addTraits(of: other)
+        product.looks = []
+        product.endsWord =
+            other.sequences != [[]]
+            ? other.endsWord
+            : endsWord || other.endsWord || other.looks.contains(.wordEnd)
+                || other.looks.contains(.wordBoundary) && endsInWordCharacter
         return product.sequences.allSatisfy { $0.count <= Prefilter.maxLength } ? product : nil
     }
 
     /// Replaces each sequence with a part of it. Returns nil if `part` does so for any.
     func narrowed(to part: ([ByteSet]) -> [ByteSet]?) -> ByteSequences? {
         var result = self
-        result.sequences = sequences.compactMap(part)
+        (result.sequences, result.endsWord) = (sequences.compactMap(part), false)
         return result.sequences.count == sequences.count ? result : nil
+    }
+
+    /// Returns the strings, or nil if a set has several members. See `ByteSet.onlyMember`.
+    func literals(foldsCase: Bool) -> [[UInt8]]? {
+        let strings = sequences.map { $0.compactMap { $0.onlyMember(foldsCase: foldsCase) } }
+        return exceptions.isEmpty && zip(strings, sequences).allSatisfy { $0.count == $1.count }
+            ? strings : nil
+    }
+
+    private var endsInWordCharacter: Bool {
+        let word = ByteSet([0x30...0x39, 0x41...0x5a, 0x5f...0x5f, 0x61...0x7a].joined())
+        return sequences.allSatisfy { $0.last?.union(word) == word }
+    }
+
+    private mutating func addTraits(of other: ByteSequences) {
+        addExceptions(other.exceptions)
+        if other.hasLineFeedSymbol { hasLineFeedSymbol = true }
     }
 
     private mutating func addExceptions(_ sets: [ByteSet]) {
@@ -73,6 +122,11 @@ struct ByteSequences: Equatable, Sendable {
             }
             return sum + factors.reduce(1, *)
         }
+    }
+
+    /// Whether `buckets` accept no more than the sequences and the exceptions do.
+    var fitsBuckets: Bool {
+        sequences.count <= Prefilter.bucketCount - (exceptions.isEmpty ? 0 : 1)
     }
 
     /// The sequences merged into `Prefilter.bucketCount` or fewer, which accept at least as much.

@@ -36,6 +36,16 @@ struct ByteSet: Hashable, Sendable {
     /// Whether the set lacks the tab and the backslash, which collections store in escaped form.
     var survivesInElements: Bool { !contains(9) && !contains(0x5c) }
 
+    /// The only member; with `foldsCase`, also the lower case of a letter whose two cases are the
+    /// members.
+    func onlyMember(foldsCase: Bool) -> UInt8? {
+        guard count <= 2 else { return nil }
+        var highest: UInt8?
+        forEachMember { highest = $0 }
+        guard count == 2, let letter = highest else { return highest }
+        return foldsCase && (0x61...0x7a).contains(letter) && contains(letter - 0x20) ? letter : nil
+    }
+
     @inline(__always)
     func contains(_ byte: UInt8) -> Bool { words[Int(byte >> 6)] &>> UInt64(byte) & 1 == 1 }
 

@@ -8,18 +8,10 @@ struct MatchAlphabet: Sendable {
     private static let maxMembers = 128 + 80
 
     init?(_ syntax: RegexAST) {
-        add(syntax)
-        guard members.count <= Self.maxMembers, !members.contains(10) else { return nil }
-    }
-
-    private mutating func add(_ syntax: RegexAST) {
-        switch syntax {
-        case .empty, .look: break
-        case .scalars(let set):
+        syntax.forEachSet { set in
             if let ascii = ByteSet.covering(set, length: 1) { members = members.union(ascii[0]) }
-        case .concatenation(let items), .alternation(let items): for item in items { add(item) }
-        case .repetition(let item, _, _, _): add(item)
         }
+        guard members.count <= Self.maxMembers, !members.contains(10) else { return nil }
     }
 
     /// Returns false if removing the JSON escapes of a line cannot change any of its matches,

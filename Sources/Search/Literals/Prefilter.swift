@@ -1,4 +1,5 @@
 import CTeddy
+import GrepvineDistCore
 
 /// An immutable scanner for the bytes that every match must contain (docs/design/grep.md).
 ///
@@ -12,6 +13,11 @@ import CTeddy
     let length: Int
     /// All bytes that the sequences accept.
     private let bytes: ByteSet
+    private let hasLineFeedSymbol: Bool
+    /// Whether the sequences accept no byte that stands for an escape of `ValueForms.quoted`.
+    private let ignoresQuoted: Bool
+    /// Whether a sequence that begins with an ASCII byte is a match of the pattern.
+    private let isExact: Bool
 
     static let bucketCount = 8
     static let maxLength = Int(grepvine_teddy_max_length)
@@ -20,10 +26,12 @@ import CTeddy
     private static let maxFrequency = 1.0 / 100
 
     /// Creates a scanner for sequences, none of which is empty, in text like `sample`.
-    init(_ sequences: ByteSequences, for sample: ByteSample = ByteSample()) {
+    init(_ sequences: ByteSequences, for sample: ByteSample = ByteSample(), isExact: Bool = false) {
         let buckets = sequences.buckets
         length = buckets.lazy.map(\.count).max() ?? 1
-        bytes = sequences.bytes
+        (bytes, hasLineFeedSymbol) = (sequences.bytes, sequences.hasLineFeedSymbol)
+        ignoresQuoted = !hasLineFeedSymbol && !bytes.contains(0x22) && !bytes.contains(13)
+        self.isExact = isExact
         var table = Self.acceptanceTable(of: buckets) + repeatElement(0, count: length)
         for (bucket, sets) in buckets.enumerated() {
             table[256 * length + sets.count - 1] |= 1 << bucket
@@ -31,6 +39,7 @@ import CTeddy
         let memory = UnsafeMutablePointer<UInt8>.allocate(capacity: table.count)
         unsafe memory.initialize(from: table, count: table.count)
         unsafe grepvine_teddy_init(teddy, memory, UInt8(length))
+        unsafe teddy.pointee.ends_word = sequences.endsWord && sequences.fitsBuckets
         for offset in sample.probeOffsets(of: buckets) {
             unsafe grepvine_teddy_add_probe(teddy, UInt8(offset))
         }
@@ -57,8 +66,13 @@ import CTeddy
     /// Returns the sequences that are worth scanning for, the best for typical text first. Those
     /// that cannot scan collections come last.
     static func choices(_ required: RequiredByteSequences, of syntax: RegexAST) -> [ByteSequences] {
-        let literals = RequiredLiterals(syntax).choices.map(ByteSequences.init(literals:))
-        let all = required.choices + literals.filter { !required.choices.contains($0) }
+        var all = required.choices
+        // Without their classes, the sequences are shorter but have no exceptions and no tabs.
+        if all.first?.literals(foldsCase: true) == nil {
+            all += RequiredByteSequences(syntax, isLiteral: true).choices.filter {
+                !all.contains($0)
+            }
+        }
         return all.map {
             ($0, rank: ($0.bytes.survivesInElements ? 0 : 1, frequency: $0.frequency))
         }
@@ -70,7 +84,7 @@ import CTeddy
 
     /// Returns whether the stored bytes of a value show every sequence that any of its forms has.
     package func findsAll(in forms: ValueForms) -> Bool {
-        forms == .plain || forms == .quoted && !bytes.contains(UInt8(ascii: "\""))
+        forms == .plain || forms == .quoted && ignoresQuoted
     }
 
     /// Returns whether no spelling of a string has a sequence. An encoded one is never ruled out.
@@ -86,20 +100,49 @@ import CTeddy
     @inline(never)
     func hasAcceptedEscape(_ text: UnsafeRawBufferPointer) -> Bool {
         var index = unsafe text.first(of: 0x5c, from: 0, to: text.count)
+        var leavesBackslash = false
         while index + 1 < text.count {
             let scalar = unsafe JSONEscapes.escape(in: text, at: index)?.scalar
-            if let scalar, scalar >= 0x80 || scalar == 10 {
-                // A line feed becomes a symbol outside ASCII.
-                if !bytes.isASCII { return true }
-            } else if unsafe text[index + 1] == UInt8(ascii: "u") {
-                // The result may be part of another escape.
-                return true
-            } else if let scalar, bytes.contains(UInt8(scalar)) {
+            // The result may be part of another escape.
+            if unsafe text[index + 1] == UInt8(ascii: "u"),
+                leavesBackslash || scalar ?? 0x5c == 0x5c
+            {
                 return true
             }
+            switch scalar {
+            case 10?: if hasLineFeedSymbol { return true }
+            case let scalar? where scalar >= 0x80: if !bytes.isASCII { return true }
+            case let scalar?: if bytes.contains(UInt8(scalar)) { return true }
+            case nil: break
+            }
+            if scalar == 0x5c { leavesBackslash = true }
             index = unsafe text.first(of: 0x5c, from: index + 1, to: text.count)
         }
         return false
+    }
+
+    /// Returns whether the sequence that `first` has found needs no verification.
+    @inline(__always)
+    func isMatch(at offset: Int, in text: UnsafeRawBufferPointer) -> Bool {
+        unsafe isExact && text[offset] < 0x80
+    }
+
+    /// See `ValueScreen.nextRecord`.
+    func nextRecord(
+        in log: UnsafeRawPointer, _ offsets: Range<Int>, memo: UnsafeRawPointer?,
+        upTo forms: ValueForms,
+        firstSpecialType: UInt8
+    ) -> Int {
+        let layout = grepvine_record_layout(
+            value_length: UInt8(RecordLayout.valueLength),
+            key_length: UInt8(RecordLayout.keyLength),
+            flags: UInt8(RecordLayout.flags), type: UInt8(RecordLayout.contentType),
+            header_size: UInt8(RecordLayout.headerSize),
+            first_other_type: firstSpecialType,
+            other_flags: RecordLayout.isTombstone | RecordLayout.isStub | RecordLayout.isCompressed,
+            expiry_flag: RecordLayout.expires)
+        return unsafe grepvine_teddy_find_record(
+            teddy, layout, log, offsets.lowerBound, offsets.upperBound, memo, forms.rawValue + 1)
     }
 
     /// Returns the leftmost offset at which a sequence lies entirely within `start..<end`.

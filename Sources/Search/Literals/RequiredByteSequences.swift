@@ -7,29 +7,48 @@ struct RequiredByteSequences {
     private var suffix = ByteSequences.empty
     /// The rarest sequences of parts of the pattern, the best first.
     private var ranked: [(sequences: ByteSequences, frequency: Double)] = []
-    /// Whether everything that `whole` accepts is a match.
+    /// Whether each of the sequences of `whole`, apart from its exceptions, is a match.
     private var isExact = false
 
     private static let maxChoices = 4
 
-    init(_ syntax: RegexAST) {
+    /// - Parameter isLiteral: Whether the sequences only spell out literals, instead of classes.
+    init(_ syntax: RegexAST, isLiteral: Bool = false) {
+        func analyze(_ part: RegexAST) -> Self { Self(part, isLiteral: isLiteral) }
         switch syntax {
-        case .empty, .look: setWhole(.empty)
+        case .empty: setWhole(.empty)
+        case .look(let looks): setWhole(ByteSequences(looks))
         case .scalars(let set):
-            setWhole(ByteSequences(set))
-            isExact = set.count == 1 || set.ranges.allSatisfy { $0.upperBound < 0x80 }
-        case .concatenation(let items): concatenate(items.map(Self.init))
-        case .alternation(let branches): alternate(branches.map(Self.init))
+            setWhole(isLiteral ? ByteSequences(spelling: set) : ByteSequences(set))
+            isExact = set.count == 1 || set.ranges.first?.lowerBound ?? 0x80 < 0x80
+        case .concatenation(let items):
+            concatenate(RegexAST.map(items, text: Self.init(text:), other: analyze))
+        case .alternation(let branches): alternate(branches.map(analyze))
         case .repetition(let item, let minCount, let maxCount, _):
-            repeatItem(Self(item), minCount: minCount, maxCount: maxCount)
+            repeatItem(analyze(item), minCount: minCount, maxCount: maxCount)
         }
+    }
+
+    private init(text: [UInt8]) {
+        setWhole(ByteSequences([text.map { ByteSet(CollectionOfOne($0)) }]))
+        isExact = true
+    }
+
+    /// Returns lists of strings, the best first. Every match contains a string of each list.
+    ///
+    /// - Parameter foldsCase: Whether a lower-case letter may stand for both cases.
+    static func literals(of syntax: RegexAST, foldsCase: Bool) -> [[[UInt8]]] {
+        Self(syntax, isLiteral: true).choices.compactMap { $0.literals(foldsCase: foldsCase) }
+            .filter { !$0.contains(where: \.isEmpty) }
     }
 
     /// The alternatives for a prefilter, the best for typical text first.
     var choices: [ByteSequences] { whole.map { [$0] } ?? ranked.map(\.sequences) }
 
-    /// The single sequence to which the pattern is equivalent, if there is one.
-    var equivalent: ByteSequences? { isExact && whole != .empty ? whole : nil }
+    /// The sequences that are themselves the matches, unless they begin with an exception.
+    var equivalent: ByteSequences? {
+        isExact && whole?.fitsBuckets == true && whole != .empty ? whole : nil
+    }
 
     private mutating func setWhole(_ sequences: ByteSequences?) {
         if let sequences { (whole, prefix, suffix) = (sequences, sequences, sequences) }
@@ -56,7 +75,7 @@ struct RequiredByteSequences {
         prefix = ByteSequences(unionOf: parts.lazy.map(\.prefix)) ?? .empty
         suffix = ByteSequences(unionOf: parts.lazy.map(\.suffix)) ?? .empty
         setWhole(ByteSequences(unionOf: parts.lazy.map(\.whole)))
-        isExact = parts.count == 1 && parts[0].isExact
+        isExact = parts.allSatisfy(\.isExact)
         if let best = ByteSequences(unionOf: parts.lazy.map(\.choices.first)) { consider([best]) }
     }
 

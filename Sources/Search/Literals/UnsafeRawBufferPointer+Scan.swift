@@ -53,6 +53,15 @@ extension UnsafeRawBufferPointer {
         }
     }
 
+    /// Returns whether the bytes begin with `prefix`. `starts(with:)` takes several times as long.
+    @inline(__always)
+    func hasPrefix(_ prefix: [UInt8]) -> Bool {
+        guard prefix.count <= count else { return false }
+        var index = 0
+        while index < prefix.count, unsafe self[index] == prefix[index] { index &+= 1 }
+        return index == prefix.count
+    }
+
     /// Returns whether a short string occurs. The standard library's search is not specialised.
     func contains(_ string: some BidirectionalCollection<UInt8>) -> Bool {
         guard let head = string.first, let tail = string.last else { return true }

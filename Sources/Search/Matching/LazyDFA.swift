@@ -221,7 +221,7 @@ extension LazyDFA {
         var lanes = unsafe DFALaneStates(bytes, from: start, to: end, state: lineStart)
         var found = [[Int]](repeating: [], count: 4)
         let epoch = work.flushes
-        while unsafe runInterleaved(bytes, &lanes) {
+        while unsafe any(runInterleaved(bytes, &lanes)) {
             for lane in 0..<4 {
                 guard unsafe step(&lanes, lane, bytes, &found) else { return false }
                 // Flushing the DFA's state cache invalidates the state IDs held by the other lanes
@@ -244,6 +244,40 @@ extension LazyDFA {
             else { return false }
         }
         return true
+    }
+
+    /// Finds the first match in each of several texts, which are parts of `bytes`, four at a time.
+    /// Texts for which `found` is not called have not been decided.
+    mutating func findFirstMatches(
+        in bytes: UnsafeRawBufferPointer, _ texts: [Range<Int>], _ poller: inout CancellationPoller,
+        found: (_ text: Int, _ offset: Int?) -> Void
+    ) {
+        guard texts.count >= 4, !hasGivenUp else { return }
+        var lanes = DFALaneStates(texts[..<4], state: lineStart)
+        var (numbers, next) = (SIMD4(0, 1, 2, 3), 4)
+        let epoch = work.flushes
+        while next <= texts.count {
+            let blocked = unsafe runInterleaved(bytes, &lanes)
+            let isEnding = lanes.end &- lanes.index .<= 4
+            for lane in 0..<4 where blocked[lane] || isEnding[lane] {
+                let outcome = unsafe firstMatch(
+                    in: bytes, from: lanes.index[lane], state: UInt32(lanes.state[lane]),
+                    to: lanes.end[lane], &poller)
+                guard !poller.isStopped, !hasGivenUp, work.flushes == epoch else { return }
+                if case .match(let offset) = outcome {
+                    found(numbers[lane], offset - texts[numbers[lane]].lowerBound)
+                } else {
+                    found(numbers[lane], nil)
+                }
+                if next < texts.count {
+                    (lanes.index[lane], lanes.end[lane]) = (
+                        texts[next].lowerBound, texts[next].upperBound
+                    )
+                    (lanes.state[lane], numbers[lane]) = (Int(lineStart), next)
+                }
+                next += 1
+            }
+        }
     }
 
     /// Searches the rest of one lane (about a quarter of the text) without interleaving it with the
@@ -302,16 +336,15 @@ extension LazyDFA {
         return true
     }
 
-    /// Advances the DFA in all four lanes (parts of the text), four bytes at a time. Returns true
-    /// if a lane reaches a match or an uncomputed transition within its next four bytes, and false
-    /// if a lane has too few bytes left.
+    /// Advances the DFA in all four lanes (parts of the text), four bytes at a time. Returns the
+    /// lanes that reach a match or an uncomputed transition within their next four bytes. There are
+    /// none if a lane has too few bytes left.
     private mutating func runInterleaved(
         _ bytes: UnsafeRawBufferPointer, _ lanes: inout DFALaneStates
-    ) -> Bool {
+    ) -> SIMDMask<SIMD4<Int>> {
         let rounds = lanes.rounds
-        guard rounds > 0 else { return false }
         let special = Int(matched)
-        let (done, states) = unsafe table.withUnsafeBufferPointer { table in
+        let (done, states, ahead) = unsafe table.withUnsafeBufferPointer { table in
             unsafe determinizer.utf8.classes.withUnsafeBufferPointer { classes in
                 unsafe Self.run(rounds, table, classes, lanes.pointers(bytes), lanes.state, special)
             }
@@ -319,14 +352,14 @@ extension LazyDFA {
         lanes.state = states
         lanes.index &+= SIMD4(repeating: 4 * done)
         work.bytes += 16 * done
-        return done < rounds
+        return ahead .<= special
     }
 
     @inline(__always)
     private static func run(
         _ rounds: Int, _ table: UnsafeBufferPointer<UInt32>, _ classes: UnsafeBufferPointer<UInt8>,
         _ lanes: LanePointers, _ start: SIMD4<Int>, _ special: Int
-    ) -> (done: Int, states: SIMD4<Int>) {
+    ) -> (done: Int, states: SIMD4<Int>, ahead: SIMD4<Int>) {
         var (first, second, third, fourth) = (start[0], start[1], start[2], start[3])
         var round = 0
         while round < rounds {
@@ -337,11 +370,13 @@ extension LazyDFA {
                 three = unsafe Int(table[three + Int(classes[Int(lanes.third[offset])])])
                 four = unsafe Int(table[four + Int(classes[Int(lanes.fourth[offset])])])
             }
-            if min(min(one, two), min(three, four)) <= special { break }
+            if min(min(one, two), min(three, four)) <= special {
+                return (round, SIMD4(first, second, third, fourth), SIMD4(one, two, three, four))
+            }
             (first, second, third, fourth) = (one, two, three, four)
             round += 1
         }
-        return (round, SIMD4(first, second, third, fourth))
+        return (round, SIMD4(first, second, third, fourth), SIMD4(repeating: .max))
     }
 }
 
@@ -363,6 +398,12 @@ private struct DFALaneStates {
             index[lane] = min(lineEnd + 1, limit)
             end[lane - 1] = index[lane]
         }
+    }
+
+    /// Gives each lane one of four texts.
+    init(_ texts: ArraySlice<Range<Int>>, state first: UInt32) {
+        (index, end) = (SIMD4(texts.lazy.map(\.lowerBound)), SIMD4(texts.lazy.map(\.upperBound)))
+        state = SIMD4(repeating: Int(first))
     }
 
     /// The number of four-byte steps that all lanes can still take. At least one byte is left for

@@ -11,8 +11,8 @@ struct MatchSpanFinder: Sendable {
     /// A part of a long line that the reverse DFA reads in one call.
     private struct Window {
         var range: Range<Int>
-        /// The reverse DFA's state at the end of `range`.
-        var state: ReverseReachabilityDFA.State
+        /// The reverse DFA's state at the end of `range`; nil at the end of the line.
+        var state: ReverseReachabilityDFA.State?
     }
 
     private let automaton: GlushkovNFA
@@ -57,8 +57,8 @@ struct MatchSpanFinder: Sendable {
         _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
         _ poller: inout CancellationPoller
     ) -> Bool {
-        pendingWindows.removeAll(keepingCapacity: true)
-        var next = Window(range: start..<end, state: dfa.lineEnd)
+        if !pendingWindows.isEmpty { pendingWindows.removeAll() }
+        var next = Window(range: start..<end, state: nil)
         while true {
             if next.range.count > dfa.windowLength {
                 let first = unsafe UTF8Decoding.boundary(
@@ -151,24 +151,28 @@ struct MatchSpanFinder: Sendable {
         _ poller: inout CancellationPoller
     ) -> Range<Int>? {
         var index = start
-        var target = chooseTransition(
-            of: automaton.startTransitions[before.rawValue][...], at: index)
+        let starts = automaton.startTransitions[before.rawValue]
+        var target = chooseTransition(of: starts, starts.indices, at: index)
+        let (transitions, offsets) = (automaton.transitions, automaton.transitionOffsets)
         while target != GlushkovNFA.Transition.accept {
             guard unsafe loadNextWindow(at: index, of: bytes, &poller) else { return nil }
             repeat {
                 index += 1
             } while stateIDs[index - window.lowerBound] == ReverseReachabilityDFA.none
-            target = chooseTransition(of: automaton.transitions(after: Int(target)), at: index)
+            let range = offsets[Int(target)]..<offsets[Int(target) + 1]
+            target = chooseTransition(of: transitions, range, at: index)
         }
         return start..<index
     }
 
-    private func chooseTransition(of transitions: ArraySlice<GlushkovNFA.Transition>, at index: Int)
-        -> Int32
-    {
+    @inline(__always)
+    private func chooseTransition(
+        of transitions: [GlushkovNFA.Transition], _ range: Range<Int>, at index: Int
+    ) -> Int32 {
         let state = stateIDs[index - window.lowerBound]
         let kind = dfa.kinds[Int(state)]
-        for transition in transitions {
+        for number in range {
+            let transition = transitions[number]
             if transition.target == GlushkovNFA.Transition.accept {
                 if transition.kinds.rawValue & kind != 0 { return transition.target }
             } else if dfa.contains(transition.target, in: state) {

@@ -13,6 +13,12 @@ struct ReverseReachabilityDFA: Sendable {
         var positions: [UInt64]
         /// The kind of the character that starts at this offset.
         var kind: CharacterKind
+
+        /// Hashes all words in one call, which is several times faster for a large pattern.
+        func hash(into hasher: inout Hasher) {
+            hasher.combine(kind)
+            unsafe positions.withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
+        }
     }
 
     /// The state ID of offsets inside a multi-byte scalar. In the transition table it marks a
@@ -34,6 +40,8 @@ struct ReverseReachabilityDFA: Sendable {
     /// allow a match to start there.
     private(set) var matchStarts: [UInt8] = []
     private var successors: [UInt64]
+    /// The state at the end of a line, where no scalar is left to consume.
+    private var lineEnd: UInt32 = 0
     /// The number of states built so far, for tests of the complexity bounds.
     private(set) var work = 0
 
@@ -50,12 +58,6 @@ struct ReverseReachabilityDFA: Sendable {
     var windowLength: Int { max(1 << 10, min(64 << 10, (1 << 20) / masks.words)) }
 
     var classes: ScalarClasses { masks.classes }
-
-    /// The DFA state at the end of a line. Its set of NFA states is empty, because no scalar is
-    /// left to consume.
-    var lineEnd: State {
-        State(positions: Array(repeating: 0, count: masks.words), kind: .lineEdge)
-    }
 
     func state(_ id: UInt32) -> State {
         let first = Int(id) * masks.words
@@ -75,6 +77,7 @@ struct ReverseReachabilityDFA: Sendable {
         positions = Array(repeating: 0, count: masks.words)
         kinds = [0]
         matchStarts = [0]
+        lineEnd = id(of: State(positions: Array(repeating: 0, count: masks.words), kind: .lineEdge))
     }
 
     var cacheBytes: Int { table.count * 4 + positions.count * 16 }
@@ -113,14 +116,16 @@ struct ReverseReachabilityDFA: Sendable {
     ///
     /// The call invalidates the state IDs of earlier calls.
     mutating func read(
-        _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ last: State,
+        _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ last: State?,
         into stateIDs: inout [UInt32], _ poller: inout CancellationPoller
     ) -> Bool {
         if isFull { reset() }
-        var current = id(of: last)
+        var current = last.map { id(of: $0) } ?? lineEnd
         var index = end
         stateIDs[end - start] = current
         while index > start {
+            unsafe readASCII(bytes, from: start, &index, &current, into: &stateIDs)
+            guard index > start else { break }
             let decoded = unsafe masks.classes.classify(in: bytes, endingAt: index, start: start)
             let cell = Int(current) * stride + decoded.scalarClass
             var next = cell < table.count ? table[cell] : Self.none
@@ -136,6 +141,23 @@ struct ReverseReachabilityDFA: Sendable {
             current = next
         }
         return poller.shouldContinue(after: end - start)
+    }
+
+    /// Follows the cached transitions of ASCII bytes backwards from `index`.
+    @inline(__always)
+    private func readASCII(
+        _ bytes: UnsafeRawBufferPointer, from start: Int, _ index: inout Int,
+        _ current: inout UInt32,
+        into stateIDs: inout [UInt32]
+    ) {
+        let (table, classes, stride) = (table, masks.classes.ascii, stride)
+        var output = stateIDs.mutableSpan
+        while index > start, case let byte = unsafe bytes[index &- 1], byte < 0x80 {
+            let cell = Int(current) &* stride &+ Int(classes[Int(byte)])
+            guard cell < table.count, table[cell] != Self.none else { return }
+            (index, current) = (index &- 1, table[cell])
+            output[index &- start] = current
+        }
     }
 
     private mutating func computeTransition(

@@ -9,7 +9,7 @@ struct ScalarClasses: Sendable {
     /// The first scalar of each interval, ascending from 0. `classes` holds each interval's class.
     private var bounds: [UInt32] = []
     private var classes: [UInt16] = []
-    private var ascii: [UInt16] = []
+    private(set) var ascii: [UInt16] = []
     /// For each class, the indexes of the automaton's sets that contain it.
     private(set) var members: [[Int]] = [[]]
     private var kinds: [CharacterKind] = [.nonWord]

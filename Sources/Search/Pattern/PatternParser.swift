@@ -365,10 +365,31 @@ struct PatternParser {
         case "z":
             next += 1
             return lineEnd
-        case "b": return look(.wordBoundary)
+        case "b": return try wordBoundary()
+        case "<": return look([.wordBoundary, .wordStart, .invalidEndsWords])
+        case ">": return look([.wordBoundary, .wordEnd, .invalidEndsWords])
         case "B": return look(.notWordBoundary)
         default: return try character(try escapedScalar())
         }
+    }
+
+    /// Parses `\b`, or one of its forms such as `\b{start}`, from the `b`.
+    private mutating func wordBoundary() throws(PatternError) -> RegexAST {
+        let rest = scalars[(next + 1)...]
+        let name = rest.dropFirst().prefix { ("a"..."z").contains($0) || $0 == "-" }
+        // Anything else in braces is a repetition.
+        guard rest.first == "{", !name.isEmpty else { return look(.wordBoundary) }
+        let forms: [String: LookAroundSet] = [
+            "start": [.wordBoundary, .wordStart, .invalidEndsWords], "start-half": .wordStart,
+            "end": [.wordBoundary, .wordEnd, .invalidEndsWords], "end-half": .wordEnd,
+        ]
+        guard let looks = forms[String(String.UnicodeScalarView(name))],
+            rest.dropFirst(1 + name.count).first == "}"
+        else {
+            throw failure("expected \\b{start}, \\b{end}, \\b{start-half} or \\b{end-half}")
+        }
+        next += name.count + 2
+        return look(looks)
     }
 
     private mutating func look(_ looks: LookAroundSet) -> RegexAST {
@@ -446,8 +467,7 @@ struct PatternParser {
         case "0"..."9": throw PatternError("back references are not supported", at: next - 2)
         case "<", ">":
             throw PatternError(
-                "\\\(scalar) is not supported: use \\b for a word boundary, or \(scalar)"
-                    + " without a backslash", at: next - 2)
+                "\\\(scalar) is a word boundary, which a class cannot contain", at: next - 2)
         case "!"..."/", ":"..."@", "["..."`", "{"..."~", " ": return scalar
         default: throw PatternError("unknown escape \\\(scalar)", at: next - 2)
         }

@@ -39,6 +39,58 @@ indirect enum RegexAST: Hashable, Sendable {
         }
     }
 
+    /// The number of scalars in the shortest match, up to 65,536.
+    var minMatchLength: Int {
+        let length =
+            switch self {
+            case .empty, .look: 0
+            case .scalars: 1
+            case .concatenation(let items): items.reduce(0) { $0 + $1.minMatchLength }
+            case .alternation(let branches): branches.map(\.minMatchLength).min() ?? 0
+            case .repetition(let item, let minCount, _, _): minCount * item.minMatchLength
+            }
+        return min(length, 1 << 16)
+    }
+
+    /// Whether the pattern contains a look-around assertion such as `^`, `$` or `\b`.
+    var hasAssertions: Bool {
+        switch self {
+        case .empty, .scalars: false
+        case .look: true
+        case .concatenation(let items), .alternation(let items):
+            items.contains(where: \.hasAssertions)
+        case .repetition(let item, _, _, _): item.hasAssertions
+        }
+    }
+
+    /// Maps the items of a concatenation, with up to 16 consecutive ASCII characters as one. An
+    /// analysis that joined them one by one would spend most of its time copying.
+    static func map<Part>(_ items: [RegexAST], text: ([UInt8]) -> Part, other: (RegexAST) -> Part)
+        -> [Part]
+    {
+        var (parts, run) = ([Part](), [UInt8]())
+        for item in items {
+            if case .scalars(let set) = item, set.count == 1, set.ranges[0].lowerBound < 0x80 {
+                run.append(UInt8(set.ranges[0].lowerBound))
+                if run.count == 16 { parts.append(text(exchange(&run, with: []))) }
+            } else {
+                if !run.isEmpty { parts.append(text(exchange(&run, with: []))) }
+                parts.append(other(item))
+            }
+        }
+        return run.isEmpty ? parts : parts + [text(run)]
+    }
+
+    func forEachSet(_ body: (ScalarSet) -> Void) {
+        switch self {
+        case .empty, .look: break
+        case .scalars(let set): body(set)
+        case .concatenation(let items), .alternation(let items):
+            for item in items { item.forEachSet(body) }
+        case .repetition(let item, _, _, _): item.forEachSet(body)
+        }
+    }
+
     private static func combinedMaxLength(_ parts: [RegexAST], _ join: (Int, Int) -> Int) -> Int? {
         var length = 0
         for part in parts {

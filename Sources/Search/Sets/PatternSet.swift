@@ -199,8 +199,8 @@ package struct PatternSet: Sendable {
     private static func requirements(of query: GrepQuery, _ syntax: RegexAST) -> [Requirement] {
         guard query.target != .keys else { return [] }
         let syntaxes = (query.requiresMatchingLine ? [syntax] : []) + query.requiredSyntaxes
-        let lists = syntaxes.flatMap { RequiredLiterals($0).choices }
-        let ofPattern = lists.map { Requirement(literals: $0.map(\.bytes)) }
+        let lists = syntaxes.flatMap { RequiredByteSequences.literals(of: $0, foldsCase: true) }
+        let ofPattern = lists.map { Requirement(literals: $0) }
         let ofPath = query.requiredJSONStrings.map { Requirement(literals: $0, isJSON: true) }
         return (ofPattern + ofPath).filter { $0.shortest >= LiteralSetScanner.minLength }.sorted {
             min($0.shortest, LiteralSetScanner.idealLength)

@@ -7,6 +7,12 @@ private struct SimulatedRecord {
     let number: Int
     let key: Key
     let clock: HybridTimestamp
+
+    /// The time of the write, or the member `n` as Unix time.
+    func time(for query: GrepQuery) -> HybridTimestamp {
+        guard query.timeField != nil else { return clock }
+        return HybridTimestamp(WallTime(milliseconds: Int64(number / 5) * 1000))
+    }
 }
 
 /// Counts and ordered pages of `SimulatedRecord`s. No replica can lag behind on these, so every
@@ -55,11 +61,12 @@ final class RecordWorkload {
         var query = GrepQuery("x[0-\(maxDigit)]")
         query.keyPrefix = Array("log/".utf8)
         query.consistency = simulator.random.pick(GrepQuery.Consistency.allCases)
+        if simulator.random.oneIn(3) { query.timeField = "n" }
         if simulator.random.oneIn(3) {
-            query.filter.notBefore = simulator.random.pick(records).clock.wall
+            query.filter.notBefore = simulator.random.pick(records).time(for: query).wall
         }
         if simulator.random.oneIn(3) {
-            query.filter.before = simulator.random.pick(records).clock.wall
+            query.filter.before = simulator.random.pick(records).time(for: query).wall
         }
         if simulator.random.oneIn(2) {
             query.limit = Int.random(in: 2...15, using: &simulator.random)
@@ -78,12 +85,13 @@ final class RecordWorkload {
     /// Returns the model's matching lines or groups in order, without regard to the limit.
     private func expectedRows(of query: GrepQuery, _ maxDigit: Int) -> [String] {
         let sorted = records.sorted { left, right in
-            if left.clock == right.clock { return left.key < right.key }
-            return (left.clock < right.clock) == (query.order == .oldestFirst)
+            let times = (left.time(for: query), right.time(for: query))
+            if times.0 == times.1 { return left.key < right.key }
+            return (times.0 < times.1) == (query.order == .oldestFirst)
         }
         var rows: [String] = []
         for record in sorted {
-            let (number, time) = (record.number, record.clock.wall)
+            let (number, time) = (record.number, record.time(for: query).wall)
             if let start = query.filter.notBefore, time < start { continue }
             if let end = query.filter.before, time >= end { continue }
             let digits: [Int] = [number % 4, number % 7]

@@ -1,26 +1,17 @@
 import Synchronization
 
-/// Two bits for each record of a segment, and a byte for each zone, in which one search leaves a
-/// result for the next. They are zero until then, and again once a record has changed. Any thread
-/// may use them.
+/// Two bits for each record of a segment, in which one search leaves a result for the next. They
+/// are zero until then, and again once a record has changed. Any thread may use them.
 package struct RecordMemo: Sendable {
     let mapping: MemorySegment
 
     /// The number of segment bytes for each byte of the memo. Records are at least 32 bytes apart.
     private static let ratio = 128
 
-    static func size(forSegmentOf bytes: Int) -> Int {
-        bytes / ratio + bytes >> ZoneMap.zoneShift + 1
-    }
+    static func size(forSegmentOf bytes: Int) -> Int { bytes / ratio + 1 }
 
-    /// The bytes of the zones are stored backwards from the end of the mapping.
-    package subscript(zone zone: Int) -> UInt8 {
-        get { byte((mapping.footprint - 1 - zone) * Self.ratio).pointee.load(ordering: .relaxed) }
-        nonmutating set {
-            byte((mapping.footprint - 1 - zone) * Self.ratio).pointee.store(
-                newValue, ordering: .relaxed)
-        }
-    }
+    /// The bits, for a loop in C that reads them as the subscript does.
+    package var address: UnsafeRawPointer { UnsafeRawPointer(mapping.base) }
 
     @inline(__always)
     package subscript(offset: Int) -> UInt8 {
@@ -32,7 +23,6 @@ package struct RecordMemo: Sendable {
     }
 
     func clear(at offset: Int) {
-        self[zone: offset >> ZoneMap.zoneShift] = 0
         byte(offset).pointee.bitwiseAnd(~(3 &<< shift(offset)), ordering: .relaxed)
     }
 

@@ -1,4 +1,3 @@
-import CLinux
 import Glibc
 package import GrepvineDistCore
 
@@ -43,7 +42,7 @@ package struct RecordView {
     }
 
     /// The lowest `ContentType` of internal records and collections. A literal can be inlined.
-    static var firstSpecialType: UInt8 { 11 }
+    package static var firstSpecialType: UInt8 { 11 }
 
     package var partition: Partition { RecordLayout.partition(flags) }
 
@@ -104,6 +103,7 @@ package struct RecordView {
     }
 
     /// The stored size of the full record in bytes, including its newline and padding.
+    @inline(__always)
     package var size: Int {
         RecordLayout.size(keyLength: keyLength, valueLength: storedLength, expires: expires)
     }
@@ -125,9 +125,6 @@ package struct RecordView {
             key: Key(Array(key)), version: version, kind: kind, expiry: expiry,
             contentType: contentType, value: Array(value))
     }
-
-    /// Starts loading the first 256 bytes.
-    package func prefetch() { for line in 0..<4 { grepvine_prefetch(start + 64 * line) } }
 
     /// Returns whether this record's key sorts before the other's in bytewise order.
     package func precedes(_ other: RecordView) -> Bool {

@@ -1,5 +1,5 @@
 import CLinux
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// A point-in-time view of one segment that any thread can read without locking.
 ///
@@ -9,7 +9,7 @@ package struct SegmentSnapshot: Sendable {
     let segment: MemorySegment
     /// The length of the record data in bytes, including dead records.
     package let tail: Int
-    let dead: DeadRecordBitmap
+    package let dead: DeadRecordBitmap
     /// The segment's search index, if any. It covers a prefix of the segment that may end before
     /// the tail.
     package let index: SerializedSearchIndex?
@@ -60,40 +60,8 @@ package struct SegmentSnapshot: Sendable {
 
     /// Starts loading `lines` cache lines from `offset`, which may be past the tail.
     @inline(__always)
-    package func prefetch(at offset: Int, lines: Int) {
+    func prefetch(at offset: Int, lines: Int) {
         for line in 0..<lines { grepvine_prefetch(segment.base + offset + line &* 64) }
-    }
-
-    /// Returns the next live record of the partitions that starts before `end`, or the sentinel for
-    /// corruption. Advances `offset` past it, and adds up what compression saves along the way.
-    package func nextRecord(
-        from offset: inout Int, before end: Int, in partitions: borrowing PartitionSet,
-        savedBytes: inout Int
-    ) -> RecordView? {
-        var start = offset
-        defer { offset = start }
-        while start < end {
-            let record = record(at: start)
-            let (size, isDead) = (record.size, dead.contains(start))
-            // The distance lets memory deliver at its full rate while the values are searched.
-            prefetch(at: start &+ 4096, lines: 4)
-            if size > 320 { prefetch(at: start &+ 4096 &+ 256, lines: min(size / 64 - 3, 28)) }
-            start &+= size
-            if record.isCompressed { savedBytes += record.originalSize - size }
-            if !isDead && partitions.contains(record.partition)
-                || isCold && record.isCorruptSentinel
-            {
-                return record
-            }
-        }
-        return nil
-    }
-
-    /// Returns the start of the record that holds a byte, given the start of an earlier record.
-    package func recordStart(of byte: Int, from start: Int) -> Int {
-        var (offset, next) = (start, start)
-        while next <= byte { (offset, next) = (next, next + record(at: next).size) }
-        return offset
     }
 
     /// Returns the segment's memo, or nil if it cannot be mapped.

@@ -13,7 +13,7 @@ extension Command {
                 + " partitions or values could not be searched (see standard error).",
             "Patterns use RE2 syntax and match in linear time; backreferences and"
                 + " look-around are not supported. The pattern is optional with --json-path, --and,"
-                + " --not, --total and --count-by.",
+                + " --not, --fields, --total and --count-by.",
             "Values are also searched after removing zlib, gzip, zstd, LZ4, base64 and JSON"
                 + " escapes. MessagePack, pickle, PHP and Marshal values are read as JSON. Of a"
                 + " binary line, the text around each match is printed, with hexadecimal escapes.",

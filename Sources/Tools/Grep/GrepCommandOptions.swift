@@ -52,7 +52,7 @@ struct GrepCommandOptions {
         query.options.decodesMatches = style.onlyMatching && style.format != .json
         if query.output != .lines { (query.contextBefore, query.contextAfter) = (0, 0) }
         style.hasContext = query.contextBefore > 0 || query.contextAfter > 0
-        configureBinaryMode(values)
+        configureBinaryMode(values, isTerminal: console.output.isTerminal)
         if let problem = query.targetProblem { throw CommandError(problem) }
     }
 
@@ -88,7 +88,7 @@ struct GrepCommandOptions {
             guard let first = arguments.popFirst() else {
                 // These flags would keep the empty pattern from selecting every line.
                 if !query.options.inverted, !values[.lineRegexp],
-                    query.filter.examinesContent || query.grouping != nil
+                    query.filter.examinesContent || query.grouping != nil || !query.fields.isEmpty
                 {
                     return [""]
                 }
@@ -198,17 +198,18 @@ struct GrepCommandOptions {
             query.output = query.options.inverted ? .lineCounts : .matchCounts
         }
         if isQuiet, query.limit == nil { query.limit = 1 }
+        if values[.quiet] { query.fields = [] }
     }
 
     /// Selects how binary documents are handled. A cache holds many binary values, so they are
     /// searched by default.
-    private mutating func configureBinaryMode(_ values: ResolvedSettings) {
+    private mutating func configureBinaryMode(_ values: ResolvedSettings, isTerminal: Bool) {
         if values[.binaryAsText] {
             query.binary = .text
         } else if values[.binary] {
             query.binary = .report
         } else {
-            style.escapesBinaryLines = true
+            style.escapesBinaryLines = query.fields.isEmpty || isTerminal
         }
         // With JSON output, a binary document's matching lines are all printed, with the offset of
         // its NUL byte, instead of a "binary file matches" notice.

@@ -7,7 +7,7 @@ struct GrepFollow: FeedPrinter {
     private static let refusedFlags: [Setting] = [
         .delete, .expire, .dryRun, .confirmChange, .detach, .explain, .stats, .grep(.maxBytes),
         .grep(.maxReplyBytes), .grep(.atLeast), .grep(.sortReverse), .grep(.total), .grep(.countBy),
-        .grep(.olderThan),
+        .grep(.olderThan), .grep(.timeField),
     ]
     private static let followFlags: [Setting] = [.skipExisting, .cursorFile, .once, .feedRetry]
 

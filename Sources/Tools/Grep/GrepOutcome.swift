@@ -42,6 +42,11 @@ package struct GrepOutcome: Hashable {
                     + " too long ones; groups are missing and the counts are lower bounds")
         }
         if let warning = summary.untestedWarning { messages.append(warning) }
+        if summary.untimedValues > 0, query != nil {
+            messages.append(
+                "left out: \(summary.untimedValues) without RFC 3339 or Unix time in the time field"
+            )
+        }
         if summary.ungrouped > 0, query != nil {
             messages.append("not counted: \(summary.ungrouped) without a value at the JSON path")
         }

@@ -6,19 +6,22 @@ struct GrepPrinter {
     let style: GrepStyle
     private(set) var statistics = GrepStatistics()
     private var hasPrintedLines = false
+    /// Whether the last document was printed on one line, without a heading.
+    private var followsRecord = false
     private var linePrinter: LinePrinter
+    private var recordPrinter: LinePrinter
     private var json = RipgrepJSONEncoder()
 
     init(_ style: GrepStyle) {
         self.style = style
-        linePrinter = LinePrinter(style)
+        (linePrinter, recordPrinter) = (LinePrinter(style), LinePrinter(style.ofRecord))
     }
 
     /// Appends the formatted hit to `bytes`.
     mutating func print(_ hit: DocumentHit, to bytes: inout [UInt8]) {
         guard !style.omitsHits else { return statistics.add(hit, printed: 0) }
         if style.timestamps {
-            let time = hit.version.clock.wall.rfc3339
+            let time = hit.time.rfc3339
             json.writeTime = time
             linePrinter.timestamp = Array("\(time) ".utf8)
         }
@@ -50,6 +53,16 @@ struct GrepPrinter {
 
     private mutating func printLines(_ hit: DocumentHit, to bytes: inout [UInt8]) {
         let hit = style.hidesBinaryLines ? hit.withoutBinaryLines : hit
+        if style.joinsRecords, let line = hit.lines.first, line.number == 1, !line.hasLineFeed,
+            hit.binaryOffset == nil
+        {
+            if hasPrintedLines, !followsRecord { bytes += style.lineEnd }
+            (hasPrintedLines, followsRecord) = (true, true)
+            recordPrinter.timestamp = linePrinter.timestamp
+            recordPrinter.keyNote = encodings(of: hit)
+            return recordPrinter.print(line, of: hit.key, to: &bytes)
+        }
+        followsRecord = false
         if !hit.lines.isEmpty { printPrelude(hit, to: &bytes) }
         var nextLine = hit.lines.first?.number
         for line in hit.lines {
@@ -77,13 +90,12 @@ struct GrepPrinter {
     private func printKeyLine(_ hit: DocumentHit, to bytes: inout [UInt8]) {
         bytes += linePrinter.timestamp
         linePrinter.print(key: hit.key, to: &bytes)
-        printEncodings(hit, to: &bytes)
+        bytes += encodings(of: hit)
         bytes += style.endsKeysWithNUL ? [0] : style.lineEnd
     }
 
-    private func printEncodings(_ hit: DocumentHit, to bytes: inout [UInt8]) {
-        guard style.showsEncodings, !hit.encodings.isEmpty else { return }
-        bytes += " (\(hit.encodings))".utf8
+    private func encodings(of hit: DocumentHit) -> [UInt8] {
+        style.showsEncodings && !hit.encodings.isEmpty ? Array(" (\(hit.encodings))".utf8) : []
     }
 
     private func printGroupSeparator(to bytes: inout [UInt8]) {
@@ -110,7 +122,7 @@ struct GrepPrinter {
             bytes += style.endsKeysWithNUL ? [0] : style.matchSeparator
         }
         bytes += String(count).utf8
-        printEncodings(hit, to: &bytes)
+        bytes += encodings(of: hit)
         bytes += style.lineEnd
     }
 }

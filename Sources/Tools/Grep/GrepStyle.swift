@@ -20,12 +20,15 @@ struct GrepStyle: Hashable, Sendable {
     var showsKeys = true
     /// Prints each key once, above its lines (`--heading`).
     var heading = false
+    /// Whether a document of one line has its key before it instead of a heading.
+    private(set) var joinsRecords = false
     private(set) var lineNumbers = false
+    private var asksForLineNumbers = false
     /// Prints the 1-based byte column of the first match on each line (`--column`).
     private(set) var columns = false
     /// Prints the byte offset in the document of each line, or of each match with `onlyMatching`.
     private(set) var offsets = false
-    /// Prints the time of each document's last write (`--timestamps`).
+    /// Prints the time of each document (`--timestamps`).
     var timestamps = false
     var color = false
     /// Prints only the matched text, one match per line (`-o`).
@@ -57,6 +60,13 @@ struct GrepStyle: Hashable, Sendable {
     /// The separator between non-adjacent groups of lines; nil for none.
     var groupSeparator: [UInt8]? = Array("--".utf8)
 
+    /// The style of a document that `joinsRecords` applies to. Its line needs no number.
+    var ofRecord: GrepStyle {
+        var style = self
+        (style.heading, style.lineNumbers) = (false, asksForLineNumbers)
+        return style
+    }
+
     /// Whether the output depends on individual matches within a line. Only then does ripgrep
     /// include the number of matches in its notice for an omitted long line.
     var showsMatches: Bool { color || columns || onlyMatching || perMatch || statistics }
@@ -69,13 +79,16 @@ extension GrepStyle {
     /// afterwards.
     init(_ values: ResolvedSettings, _ console: Console) {
         self.init()
-        let isTerminal = console.output.isTerminal
+        // Each object of --fields stands alone on its line, unless a flag asks for more.
+        let hasFields = values.isGiven(.grep(.fields))
+        let isTerminal = console.output.isTerminal && !hasFields
         let isPretty = values[.pretty]
         perMatch = values[.vimgrep]
         columns = values[.column] ?? perMatch
         heading = !perMatch && (values[.heading] ?? (isTerminal || isPretty))
-        lineNumbers =
-            values[.lineNumber] ?? (isTerminal || isPretty || columns || perMatch)
+        joinsRecords = heading && !isPretty && values[.heading] == nil
+        asksForLineNumbers = values[.lineNumber] ?? (isPretty || columns || perMatch)
+        lineNumbers = values[.lineNumber] ?? (isTerminal || asksForLineNumbers)
         color = console.usesColor(values[.color], evenOffTerminal: isPretty)
         onlyMatching = values[.onlyMatching]
         offsets = values[.byteOffset]
@@ -83,7 +96,7 @@ extension GrepStyle {
         trims = values[.trim]
         statistics = values[.stats]
         omitsHits = values[.stats] && values[.quiet]
-        showsKeys = !values[.noFilename] && values[.withFilename] != false
+        showsKeys = !values[.noFilename] && (values[.withFilename] ?? !hasFields)
         endsKeysWithNUL = values[.null]
         showsEncodings = (isTerminal || isPretty) && !endsKeysWithNUL
         endsLinesWithCRLF = values[.crlf]

@@ -7,6 +7,8 @@ struct LinePrinter {
     private let style: GrepStyle
     /// The time of the current document and a space; empty without `--timestamps`.
     var timestamp: [UInt8] = []
+    /// The text between a line's key and its separator.
+    var keyNote: [UInt8] = []
 
     init(_ style: GrepStyle) { self.style = style }
 
@@ -43,6 +45,7 @@ struct LinePrinter {
         if style.timestamps, !(style.heading && style.showsKeys) { bytes += timestamp }
         if !style.heading, style.showsKeys {
             print(key: key, to: &bytes)
+            bytes += keyNote
             bytes += style.endsKeysWithNUL ? [0] : separator
         }
         if style.lineNumbers { printField(line.number, GrepColors.line, separator, to: &bytes) }

@@ -57,6 +57,9 @@ struct RipgrepJSONEncoder {
                 }
                 json.member("unreadable_values", summary.unreadableValues)
                 json.member("untested_values", summary.untestedValues)
+                if summary.untimedValues > 0 {
+                    json.member("untimed_values", summary.untimedValues)
+                }
             }
             json.member("type", "summary")
         }

@@ -12,7 +12,7 @@ enum UnsupportedGrepFlags {
             "--unrestricted": ignoring,
             "--files": "use `grepvine keys` to list keys, or ripgrep to search local files",
             "--since": "use --newer-than", "--until": "use --older-than",
-            "--reverse": "use --sortr modified to print the newest first",
+            "--reverse": "use --sortr time to print the newest first",
             "--passthru": "use -C with a large number to show non-matching lines",
             "--encoding": "documents are always searched as UTF-8",
             "-E": "documents are always searched as UTF-8",

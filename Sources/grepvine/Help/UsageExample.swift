@@ -76,7 +76,7 @@ extension Command {
                 "grep -l sku --json-path '$.price > 5' --json-path '$.active == true'",
                 "list the keys of matching JSON documents that satisfy both conditions"),
             UsageExample(
-                "grep error --not debug --sortr modified --limit 20 --timestamps",
+                "grep error --not debug --sortr time --limit 20 --timestamps",
                 "print the last 20 errors with their times"),
             UsageExample("grep --count-by '$.status'", "count the JSON documents of each status"),
             UsageExample(

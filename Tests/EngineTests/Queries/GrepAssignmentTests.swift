@@ -2,30 +2,43 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineQueries
 @testable import GrepvineReplication
-@testable import GrepvineScan
 @testable import NodeTestSupport
 
 @Suite("The owner that searches a partition")
 struct GrepAssignmentTests {
-    @Test(
-        "without an index, the coordinator searches its partitions for a literal unless it counts",
-        arguments: [false, true], [false, true])
-    func prefersLocal(indexes: Bool, counts: Bool) {
-        let cluster = ThreeNodeCluster { $0.indexesForGrep = indexes }
-        var query = GrepQuery("needle")
-        if counts { query.grouping = .total }
-        let (coordinator, id) = (cluster.nodes[0], RequestID(session: 1, number: 1))
-        coordinator.node.handle(.request(.grep(query), id, deadline: nil), at: coordinator.now)
-        _ = cluster.exchange()
-        let searched = cluster.nodes.map { test -> Int in
-            var count = 0
-            for case .search(let task) in test.effects { count += task.partitions.count }
-            return count
+    /// Returns the number of partitions that each of three nodes with 1 GiB each is assigned.
+    private func shares(indexed: Double, isLimitedByMemory: Bool, bytes: Int = 1 << 30) -> [Int] {
+        let cluster = ThreeNodeCluster()
+        let cost = SearchCost(
+            bytes: bytes, indexedBytes: Int(Double(bytes) * indexed), partitions: Partition.count,
+            isLimitedByMemory: isLimitedByMemory)
+        let (parts, missing) = cluster.nodes[0].node.withReplica {
+            GrepCoordinator().assign(PartitionSet(Partition.all), cost: cost, excluding: [], $1, $0)
         }
+        #expect(missing.isEmpty)
+        return cluster.nodes.map { parts[$0.node.context.id]?.count ?? 0 }
+    }
+
+    @Test(
+        "a sweep of unindexed data stays on the coordinator, because each owner would read it all")
+    func concentrates() {
+        #expect(shares(indexed: 0, isLimitedByMemory: true) == [Partition.count, 0, 0])
+    }
+
+    @Test(
+        "work that can be divided is divided evenly",
+        arguments: [(1.0, true), (0.9, true), (0.0, false)])
+    func divides(indexed: Double, isLimitedByMemory: Bool) {
+        let counts = shares(indexed: indexed, isLimitedByMemory: isLimitedByMemory)
+        #expect(counts.sorted() == [341, 341, 342])
+    }
+
+    @Test("with little data, the preferred owner searches")
+    func preference() {
         // The second node is the first owner of every partition.
-        var expected = [0, 0, 0]
-        expected[indexes || counts ? 1 : 0] = Partition.count
-        #expect(searched == expected)
+        #expect(
+            shares(indexed: 0, isLimitedByMemory: true, bytes: 1000) == [0, Partition.count, 0])
     }
 }

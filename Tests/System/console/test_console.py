@@ -105,6 +105,28 @@ def test_a_new_search_cancels_a_slow_one(nodes, console):
     held[0].abort()
 
 
+def test_fields_are_columns_in_the_order_of_the_records_own_times(nodes, console):
+    records = [json.dumps({
+        "ts": 1_700_000_000 + n * 37 % 900, "status": [200, 404, 500][n % 3],
+        "user": {"id": 2**63 + n}, "message": f"GET /items/{n} " + "and much more " * 20})
+        for n in range(900)]
+    nodes[0].request("POST", "/v1/ingest?prefix=log:&consistency=all", "\n".join(records))
+    page = console(nodes[0], "?fields=status,user.id,message&time=ts", timezone_id="UTC",
+                   viewport={"width": 1400, "height": 850})
+    shows(page, ".fields th", ["Time", "status", "user.id", "message"], "each field is a column")
+    shows(page, ".histogram", "2023-11-14 22:13", "the histogram uses the time field")
+    first = page.locator(".fields tbody tr").first.locator("td")
+    expect(first.nth(0)).to_contain_text("2023-11-14 22:28:19")
+    visible = page.locator(".fields tbody tr").evaluate_all(
+        "(rows) => rows.filter((row) => row.getBoundingClientRect().bottom <= innerHeight).length")
+    assert visible >= 20
+    page.get_by_role("link", name="404", exact=True).first.click()
+    shows(page, ".histogram", "300 matching", "a click on a value filters by it")
+    chosen = first.nth(2).inner_text()
+    first.nth(2).get_by_role("link").click()
+    shows(page, ".fields tbody td:nth-child(3)", [chosen], "a large number keeps its digits")
+
+
 def test_the_root_lists_keys_by_folders(nodes, console):
     store(nodes[1], {"notes/a": "text", "other/b": "text"})
     page = console(nodes[0])
@@ -120,6 +142,9 @@ def test_the_root_lists_keys_by_folders(nodes, console):
     page.fill("#pattern", "cart")
     page.get_by_role("link", name="Search key names").click()
     shows(page, ".match code", ["app:cart"], "a search without matches offers the key names")
+    store(nodes[1], {":1:user:5": "a", ":1:page:home": "b"})
+    page.goto(f"{nodes[0].url}/ui/")
+    shows(page, ".listing .key", [":1:", "app:", "notes/", "other/"], "Django's folder has a name")
 
 
 def test_records_are_ordered_counted_filtered_and_linked(nodes, console):

@@ -144,7 +144,7 @@ private struct LineWriter: ~Copyable {
         writer.writeArray(count: 3)
         writer.write(1)
         writer.writeArray(count: 1)
-        writer.writeArray(count: 7)
+        writer.writeArray(count: 8)
         writer.write(Key("k"))
         writer.write(MessageCorpus.version)
         writer.write(1)
@@ -152,6 +152,7 @@ private struct LineWriter: ~Copyable {
         let flags = UInt8((matches.count / 2) << 2 | 3)
         writer.write(binary: [1, 0, 3, flags] + matches + Array("abc".utf8))
         writer.writeNil()
+        writer.write(0)
         writer.write(0)
         writer.writeNil()
     }

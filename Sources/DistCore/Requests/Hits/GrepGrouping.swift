@@ -11,10 +11,11 @@ public enum GrepGrouping: Hashable, Sendable {
     /// The text of each match, as `-o` prints it.
     case match
     /// The key up to and including the first `:` or `/` after `GrepQuery.keyPrefix`. Keys that have
-    /// neither form the group `keyPrefix`.
+    /// neither form the group `keyPrefix`. A leading separator and number do not end a group, so
+    /// Django's `:1:user:5` is in `:1:user:`.
     case prefix
-    /// The time of the last write, in intervals of whole milliseconds since 1970. The value is the
-    /// start of the interval in RFC 3339, in UTC.
+    /// `GrepHit.time`, in intervals of whole milliseconds since 1970. The value is the start of the
+    /// interval in RFC 3339, in UTC.
     case interval(Duration)
 
     /// The maximum number of groups: 250,000.

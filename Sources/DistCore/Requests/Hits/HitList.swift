@@ -10,11 +10,13 @@ package struct HitList: Hashable, Sendable {
         package var matches: Int
         package var binaryOffset: Int?
         package var encodings: GrepEncodings
+        package var recordTime: RecordTime?
 
         package init(
             matchingLines: Int, matches: Int = 0, binaryOffset: Int? = nil,
-            encodings: GrepEncodings = []
+            encodings: GrepEncodings = [], recordTime: RecordTime? = nil
         ) {
+            self.recordTime = recordTime
             self.matchingLines = matchingLines
             self.matches = matches
             self.binaryOffset = binaryOffset
@@ -25,7 +27,7 @@ package struct HitList: Hashable, Sendable {
     /// The fields of one hit, and the place of its key and lines in `bytes`.
     package struct Entry: Hashable, Sendable {
         package let version: Version
-        package let totals: Totals
+        package fileprivate(set) var totals: Totals
         fileprivate var start: Int
         package let keyLength: Int
         let blockLength: Int
@@ -35,6 +37,14 @@ package struct HitList: Hashable, Sendable {
 
         /// The approximate size of the hit in a reply, in bytes.
         package var size: Int { keyLength + 64 + textLength + 32 * lineCount }
+
+        /// See `GrepHit.time`.
+        package var time: WallTime { totals.recordTime?.wall ?? version.clock.wall }
+
+        @inline(__always)
+        func rank(in order: GrepQuery.Order) -> UInt64 {
+            order.rank(of: totals.recordTime, or: version.clock)
+        }
 
         /// Returns the hit's key, given the `bytes` of its list.
         @inline(__always)
@@ -63,9 +73,17 @@ package struct HitList: Hashable, Sendable {
                 count += 1
                 length += unsafe line.text.count
             }
+            self.init(version, totals, start, keyLength, block.count, lines: (count, length))
+        }
+
+        @inline(__always)
+        fileprivate init(
+            _ version: Version, _ totals: Totals, _ start: Int, _ keyLength: Int,
+            _ blockLength: Int, lines: (count: Int, textLength: Int)
+        ) {
             (self.version, self.totals) = (version, totals)
-            (self.start, self.keyLength, blockLength) = (start, keyLength, block.count)
-            (lineCount, textLength) = (count, length)
+            (self.start, self.keyLength, self.blockLength) = (start, keyLength, blockLength)
+            (lineCount, textLength) = lines
         }
     }
 
@@ -131,10 +149,31 @@ package struct HitList: Hashable, Sendable {
             lines: UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
+    /// Appends the hit of a document that is one matching line. The line is encoded in its place.
+    package mutating func append(
+        key: UnsafeRawBufferPointer, version: Version, onlyLine text: UnsafeRawBufferPointer,
+        matches: PackedMatches, hasLineFeed: Bool
+    ) {
+        let start = bytes.count
+        unsafe bytes.append(raw: key)
+        unsafe HitLineCodec.append(
+            number: 1, offset: 0, text: text, isMatch: true, matches: matches,
+            hasLineFeed: hasLineFeed, to: &bytes)
+        let entry = Entry(
+            version, Totals(matchingLines: 1, matches: matches.count), start, key.count,
+            bytes.count - start - key.count, lines: (1, text.count))
+        entries.append(entry)
+        size += entry.size
+    }
+
+    package mutating func setTimeOfLast(_ time: RecordTime) {
+        entries[count - 1].totals.recordTime = time
+    }
+
     package mutating func append(_ hit: DocumentHit) {
         let totals = Totals(
             matchingLines: hit.matchingLines, matches: hit.matches, binaryOffset: hit.binaryOffset,
-            encodings: hit.encodings)
+            encodings: hit.encodings, recordTime: hit.recordTime)
         append(hit.key, version: hit.version, totals, block: HitLineCodec.encode(hit.lines))
     }
 
@@ -183,7 +222,7 @@ package struct HitList: Hashable, Sendable {
 
     /// Returns the position after the hit at `index`.
     package func position(at index: Int, in order: GrepQuery.Order) -> GrepPosition {
-        GrepPosition(key: key(at: index), rank: order.rank(of: entries[index].version.clock))
+        GrepPosition(key: key(at: index), rank: entries[index].rank(in: order))
     }
 
     package func lastPosition(in order: GrepQuery.Order) -> GrepPosition? {
@@ -196,7 +235,7 @@ package struct HitList: Hashable, Sendable {
         at index: Int, with otherIndex: Int, of other: borrowing HitList, in order: GrepQuery.Order
     ) -> Int {
         let (left, right) = (entries[index], other.entries[otherIndex])
-        let ranks = (order.rank(of: left.version.clock), order.rank(of: right.version.clock))
+        let ranks = (left.rank(in: order), right.rank(in: order))
         if ranks.0 != ranks.1 { return ranks.0 < ranks.1 ? -1 : 1 }
         return unsafe bytes.withUnsafeBytes { own in
             unsafe other.bytes.withUnsafeBytes {
@@ -241,7 +280,7 @@ extension HitList: RandomAccessCollection, ExpressibleByArrayLiteral {
         return DocumentHit(
             key: key(at: index), version: entry.version, matchingLines: entry.totals.matchingLines,
             matches: entry.totals.matches, lines: lines, binaryOffset: entry.totals.binaryOffset,
-            encodings: entry.totals.encodings)
+            encodings: entry.totals.encodings, recordTime: entry.totals.recordTime)
     }
 }
 
@@ -256,7 +295,8 @@ extension HitList {
     package mutating func keepFirst(_ limit: Int, after: Int, maxBytes: Int = .max) -> Int {
         let entry = entries[count - 1]
         // The offset of binary content describes the whole document, so a part omits it.
-        var totals = Totals(matchingLines: 0, encodings: entry.totals.encodings)
+        var totals = entry.totals
+        (totals.matchingLines, totals.matches, totals.binaryOffset) = (0, 0, nil)
         var (lastMatch, length) = (0, 0)
         unsafe bytes.withUnsafeBytes { bytes in
             var reader = unsafe HitLineReader(entry.lines(in: bytes))
@@ -301,8 +341,8 @@ extension HitList {
                     matches: matches, hasLineFeed: line.hasLineFeed, to: &block)
             }
         }
-        let totals = Totals(
-            matchingLines: 1, matches: matches.count, encodings: entry.totals.encodings)
+        var totals = entry.totals
+        (totals.matchingLines, totals.matches, totals.binaryOffset) = (1, matches.count, nil)
         replaceLast(totals, lines: block)
         return number
     }
@@ -316,7 +356,8 @@ extension HitList {
         return true
     }
 
-    private mutating func replaceLast(_ totals: Totals, lines: [UInt8]) {
+    /// Replaces all of the last hit but its key and version.
+    package mutating func replaceLast(_ totals: Totals, lines: [UInt8]) {
         let (name, version) = (key(at: count - 1), entries[count - 1].version)
         removeLast()
         append(name, version: version, totals, block: lines)
@@ -327,12 +368,12 @@ extension HitList {
 /// their table as varints, then the table, then `bytes` unchanged.
 ///
 /// A row of the table is the version (16 bytes), then varints: the lengths of the key and of the
-/// lines, the numbers of matching lines and of matches, the binary offset plus one or 0, and the
-/// encodings.
+/// lines, the numbers of matching lines and of matches, the binary offset plus one or 0, the
+/// encodings, and the record's time plus one or 0.
 extension HitList {
     /// The largest count that is accepted, so that sums of counts cannot overflow.
     private static let maxCount = ByteReader.maxCount
-    private static let minRowLength = 22
+    private static let minRowLength = 23
 
     package func write(to writer: inout ByteWriter) {
         var table: [UInt8] = []
@@ -348,6 +389,7 @@ extension HitList {
             table.append(varint: entry.totals.matches)
             table.append(varint: entry.totals.binaryOffset.map { $0 + 1 } ?? 0)
             table.append(varint: Int(entry.totals.encodings.rawValue))
+            table.append(varint: entry.totals.recordTime.map { Int($0.nanoseconds) + 1 } ?? 0)
         }
         var header: [UInt8] = []
         header.append(varint: count)
@@ -382,7 +424,7 @@ extension HitList {
         guard let words = unsafe table.read(count: 16), let keyLength = table.read(),
             let blockLength = table.read(), let matchingLines = table.read(),
             let matches = table.read(), let binary = table.read(),
-            let encodings = table.read().flatMap(UInt16.init(exactly:)),
+            let encodings = table.read().flatMap(UInt32.init(exactly:)), let time = table.read(),
             keyLength >= 1, keyLength <= Key.maxLength,
             Swift.max(matchingLines, matches, binary) <= maxCount,
             unsafe contents.read(count: keyLength) != nil,
@@ -393,7 +435,8 @@ extension HitList {
         let totals = Totals(
             matchingLines: matchingLines, matches: matches,
             binaryOffset: binary == 0 ? nil : binary - 1,
-            encodings: GrepEncodings(rawValue: encodings))
+            encodings: GrepEncodings(rawValue: encodings),
+            recordTime: RecordTime(nanoseconds: Int64(time - 1)))
         return unsafe Entry(
             Version(clock: HybridTimestamp(rawValue: clock), origin: origin), totals, start: start,
             keyLength: keyLength, lines: lines)

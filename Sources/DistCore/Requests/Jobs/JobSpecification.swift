@@ -70,6 +70,9 @@ package enum JobSpecification: Hashable, Sendable {
             guard job.query.order == .key, job.query.grouping == nil else {
                 return "the query of a job cannot be sorted by time or counted"
             }
+            guard job.query.timeField == nil, job.query.fields.isEmpty else {
+                return "the query of a job cannot have fields or a time field"
+            }
             if let problem = job.searchQuery.targetProblem { return problem }
             if case .expire(let ttl) = job.action, !GrepJob.lifetimes.contains(ttl) {
                 return "the time to live must be between 1 ms and 100 years"

@@ -64,7 +64,7 @@ enum GrepCommands {
                 if width > 1 { output.appendArrayHeader(width) }
                 output.appendBulk(grep.name(of: hit.key(in: bytes)))
                 if hasCount { output.appendInteger(hit.totals.matchingLines) }
-                if grep.includesTimes { output.appendBulk(hit.version.clock.wall.rfc3339) }
+                if grep.includesTimes { output.appendBulk(hit.time.rfc3339) }
             }
         }
         append(grep.summary ?? GrepSummary(), of: grep, version, to: &output)
@@ -92,7 +92,7 @@ enum GrepCommands {
         output.appendArrayHeader(grep.hits.entries.reduce(0) { $0 + $1.lineCount })
         for hit in grep.hits.entries {
             let name = grep.name(of: hit.key(in: bytes))
-            let time = grep.includesTimes ? hit.version.clock.wall.rfc3339 : nil
+            let time = grep.includesTimes ? hit.time.rfc3339 : nil
             var lines = HitLineReader(hit.lines(in: bytes))
             while let line = lines.next() {
                 output.appendArrayHeader((hasContext ? 4 : 3) + (time == nil ? 0 : 1))
@@ -109,8 +109,16 @@ enum GrepCommands {
         _ summary: GrepSummary, of grep: GrepReplyBuffer, _ version: RESPVersion,
         to output: inout IOBuffer
     ) {
-        let hasPath = grep.query.filter.jsonPath != nil
-        output.appendMapHeader((grep.query.grouping == nil ? 11 : 12) + (hasPath ? 1 : 0), version)
+        let query = grep.query
+        let counts: [(name: String, value: Int, isShown: Bool)] = [
+            (
+                "untested_values", summary.untestedValues,
+                query.filter.jsonPath != nil || !query.fields.isEmpty
+            ),
+            ("untimed_values", summary.untimedValues, query.timeField != nil),
+            ("ungrouped", summary.ungrouped, query.grouping != nil),
+        ]
+        output.appendMapHeader(11 + counts.count(where: \.isShown), version)
         output.appendBulk("complete")
         output.appendBoolean(summary.isComplete, version)
         output.appendBulk("missing")
@@ -139,13 +147,10 @@ enum GrepCommands {
         output.appendInteger(summary.unreadableValues)
         output.appendBulk("encodings")
         grep.hits.bytes.withUnsafeBytes { appendEncodings(of: grep, $0, to: &output) }
-        if hasPath {
-            output.appendBulk("untested_values")
-            output.appendInteger(summary.untestedValues)
+        for (name, value, isShown) in counts where isShown {
+            output.appendBulk(name)
+            output.appendInteger(value)
         }
-        guard grep.query.grouping != nil else { return }
-        output.appendBulk("ungrouped")
-        output.appendInteger(summary.ungrouped)
     }
 
     /// Writes an array of the key and the names of its encodings for each hit that has any. These

@@ -14,7 +14,8 @@ extension MCPTool {
         isReadOnly: true,
         parameters: MCPParameter.grep(GrepOption.Role.allCases) + [
             .prefix,
-            MCPParameter("order", .choice(["key", "newest", "oldest"]), "Default: key."),
+            MCPParameter(
+                "order", .choice(["key", "newest", "oldest"]), "Default: key. See time_field."),
             MCPParameter(
                 "output", .choice(["lines", "keys", "counts"]),
                 "Return the matching lines (the default), only the keys, or the number of"
@@ -23,7 +24,7 @@ extension MCPTool {
         ],
         output: .covered([
             "documents": .array(of: grepDocument), "unreadable_values": .integer,
-            "untested_values": .integer,
+            "untested_values": .integer, "untimed_values": .integer,
             "counts": .array(of: .object(["value": .string, "count": .integer])),
             "ungrouped": .integer.described("Hits without a value at the path of count_by."),
         ]),
@@ -43,6 +44,7 @@ struct MCPGrep: MCPToolRun {
     private struct Document {
         let key: String
         let version: Version
+        let time: WallTime
         let count: Int
         let encodings: GrepEncodings
         let lines: [(number: Int, isMatch: Bool, excerpt: MCPExcerpt)]
@@ -120,7 +122,7 @@ struct MCPGrep: MCPToolRun {
         }
         documents.append(
             Document(
-                key: MCPKeyText.encoded(key.bytes), version: hit.version,
+                key: MCPKeyText.encoded(key.bytes), version: hit.version, time: hit.time,
                 count: hit.totals.matchingLines, encodings: hit.totals.encodings, lines: lines))
         position = hits.position(at: index, in: query.order)
         position?.line = isFull ? lastMatch : 0
@@ -149,6 +151,9 @@ struct MCPGrep: MCPToolRun {
         if summary.untestedValues > 0 {
             lines.append("Values that the JSON path could not test: \(summary.untestedValues).")
         }
+        if summary.untimedValues > 0 {
+            lines.append("Matches left out for lack of a valid time: \(summary.untimedValues).")
+        }
         if summary.unreadableValues > 0 {
             let warning =
                 "Values that could not be decoded, and may hide a match:"
@@ -159,6 +164,7 @@ struct MCPGrep: MCPToolRun {
             MCPResult(coverage, lines: lines) { json in
                 json.member("unreadable_values", summary.unreadableValues)
                 json.member("untested_values", summary.untestedValues)
+                json.member("untimed_values", summary.untimedValues)
                 json.objects("documents", of: documents, write)
                 json.member("ungrouped", summary.ungrouped)
                 json.objects("counts", of: groups) { json, group in
@@ -171,7 +177,9 @@ struct MCPGrep: MCPToolRun {
     /// Returns the lines of a document in the form of ripgrep with headings.
     private func text(of document: Document) -> [String] {
         var note = document.encodings.isEmpty ? "" : " [\(document.encodings)]"
-        if includesTimes { note += " written " + document.version.clock.wall.rfc3339 }
+        if includesTimes {
+            note += (query.timeField == nil ? " written " : " at ") + document.time.rfc3339
+        }
         return switch query.output {
         case .lines:
             ["", "\(document.key) (version \(document.version))\(note)"]
@@ -184,7 +192,7 @@ struct MCPGrep: MCPToolRun {
     private func write(_ json: inout JSONWriter, _ document: Document) {
         json.member("key", document.key)
         json.member("version", document.version.description)
-        if includesTimes { json.member("time", document.version.clock.wall.rfc3339) }
+        if includesTimes { json.member("time", document.time.rfc3339) }
         if !document.encodings.isEmpty { json.member("encodings", document.encodings.names) }
         if query.output == .lineCounts { json.member("count", document.count) }
         guard query.output == .lines else { return }

@@ -41,6 +41,7 @@ extension ChangeQuery {
             (!grep.atLeast.isEmpty, "minimum versions; it reads existing documents at QUORUM"),
             (grep.target == .unreadableValues, "unreadable values as its target"),
             (grep.order != .key, "a sort order"),
+            (grep.timeField != nil, "a time field"),
             (grep.grouping != nil, "a total or counts by group"),
             (grep.filter.olderThan != nil, "a minimum age, which no new write has"),
             (includesValues, "values"),

@@ -1,3 +1,4 @@
+import Glibc
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineDocuments
@@ -5,12 +6,13 @@ import GrepvineTransport
 
 extension Command {
     package static let importDocuments = Command(
-        "import", arguments: "[FILE]", arity: 0...1,
+        "import", arguments: "[FILE…]", arity: 0...100_000,
         summary: "Store JSON or text lines, or copy a Redis server.",
         details: [
             "Each line is a JSON object, or a record that `grepvine export` wrote. FILE may be"
                 + " a JSON array instead, or any text with --format lines. It may be"
-                + " compressed with gzip or zstd, and - is standard input.",
+                + " compressed with gzip or zstd, and - is standard input. Several files are"
+                + " imported in turn, each with a summary of its own.",
             "The import of an uncompressed file of lines is a job. The same command resumes it"
                 + " after an interruption, and with --key shares the work if it runs several times"
                 + " at once, also on other hosts. After the job has ended, the command imports the"
@@ -26,14 +28,29 @@ extension Command {
         if try MigrationOptions.isRequested(by: invocation) {
             return try await Migration(invocation).run()
         }
-        let importer = try Importer(invocation)
-        return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use {
-            try await importer.run($0)
+        // A file that is missing must be noticed before any other is stored.
+        for path in invocation.arguments
+        where path != "-" && !path.bytes.withPath({ access($0, R_OK) == 0 }) {
+            throw CommandError("\(path): \(systemError)")
+        }
+        let interruption = Interruption()
+        let first = try Importer(invocation, invocation.arguments[0], interruption)
+        return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
+            var code = try await first.run(client)
+            for path in invocation.arguments.dropFirst() {
+                guard !interruption.test() else {
+                    invocation.console.warn("\(path) and any later files were not imported")
+                    return .partial
+                }
+                let next = try await Importer(invocation, path, interruption).run(client)
+                if next != .success { code = next }
+            }
+            return code
         }
     }
 }
 
-/// One run of `import`, which treats its input as a job or as a stream.
+/// The import of one input, which is treated as a job or as a stream.
 private struct Importer {
     /// The number of bytes of a generated key's stem, which are written in hexadecimal.
     private static let stemLength = 12
@@ -41,15 +58,17 @@ private struct Importer {
     private let invocation: Invocation
     private let options: ImportOptions
     private let input: ImportInput
-    private let interruption = Interruption()
+    private let interruption: Interruption
 
-    init(_ invocation: Invocation) throws(CommandError) {
-        self.invocation = invocation
+    init(_ invocation: Invocation, _ path: RawArgument, _ interruption: Interruption)
+        throws(CommandError)
+    {
+        (self.invocation, self.interruption) = (invocation, interruption)
         options = ImportOptions(invocation.values)
         if options.isText, options.keyField != nil {
             throw CommandError("--key cannot be used with --format lines")
         }
-        input = try ImportInput(invocation.arguments[0])
+        input = try ImportInput(path)
         let head = try input.read(0..<min(16, input.regularFileSize ?? 0))
         try input.refuseRDB(head: head[...])
     }
@@ -70,7 +89,7 @@ private struct Importer {
             retries: retries)
         let report = ImportReport(
             name: input.name, size: size, isJSON: invocation.values[.json],
-            console: invocation.console)
+            showsName: invocation.arguments.count > 1, console: invocation.console)
         let run = ImportRun(options, sender: sender, report: report)
         let evictions = await EvictionCheck(client, invocation.console)
         let jobs = JobCalls(client: client, retries: retries)

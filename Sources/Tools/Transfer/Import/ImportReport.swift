@@ -11,6 +11,8 @@ final class ImportReport {
     private let console: Console
     private let name: String
     private let isJSON: Bool
+    /// Whether the summary names the input, because there are several.
+    private let showsName: Bool
     private var progress: TransferProgress
     private var namedLines = 0
     private var hasHinted = false
@@ -18,7 +20,8 @@ final class ImportReport {
     private var errors: [JobError] = []
 
     /// - Parameter size: The size of the input in bytes; 0 if it is unknown.
-    init(name: String, size: Int, isJSON: Bool, console: Console) {
+    init(name: String, size: Int, isJSON: Bool, showsName: Bool = false, console: Console) {
+        self.showsName = showsName
         (self.console, self.name, self.isJSON) = (console, name, isJSON)
         progress = TransferProgress("documents", totalBytes: size, on: console)
     }
@@ -77,6 +80,7 @@ final class ImportReport {
         if isJSON {
             console.output.write(
                 JSONWriter.line { json in
+                    if showsName { json.member("file", name) }
                     json.member("job", job?.id)
                     json.member("complete", isComplete)
                     json.member("stored", counts.applied)
@@ -89,7 +93,8 @@ final class ImportReport {
                 counts.applied == own.applied
                 ? "" : " (\(own.applied.grouped) by this run)"
             console.output.write(
-                "imported \(counts.applied.grouped) documents\(share),"
+                (showsName ? "\(name): " : "")
+                    + "imported \(counts.applied.grouped) documents\(share),"
                     + " \(counts.rejected.grouped) rejected, in \(seconds) s"
                     + "\(isComplete ? "" : "; the import is incomplete")\n")
         }

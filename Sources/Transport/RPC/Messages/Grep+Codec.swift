@@ -2,8 +2,8 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ query: GrepQuery) {
-        writeArray(count: GrepQuery.fields.count)
-        for field in GrepQuery.fields { write(field, of: query) }
+        writeArray(count: GrepQuery.encodedFields.count)
+        for field in GrepQuery.encodedFields { write(field, of: query) }
     }
 
     private mutating func write(_ field: GrepField, of query: GrepQuery) {
@@ -77,7 +77,7 @@ extension MsgpackWriter {
         writeArray(count: hits.count)
         hits.bytes.withUnsafeBytes { bytes in
             for hit in hits.entries {
-                writeArray(count: 7)
+                writeArray(count: 8)
                 write(binary: hit.key(in: bytes))
                 write(hit.version)
                 write(count: hit.totals.matchingLines)
@@ -85,6 +85,7 @@ extension MsgpackWriter {
                 write(binary: hit.lines(in: bytes))
                 write(optional: hit.totals.binaryOffset)
                 write(UInt64(hit.totals.encodings.rawValue))
+                write(UInt64(hit.totals.recordTime.map { $0.nanoseconds + 1 } ?? 0))
             }
         }
     }
@@ -94,7 +95,7 @@ extension MsgpackWriter {
     }
 
     package mutating func write(_ summary: GrepSummary) {
-        writeArray(count: 11)
+        writeArray(count: 12)
         write(binary: PackedUInt16.encode(summary.missing.map(\.number)))
         write(summary.reasons)
         write(summary.limitReached)
@@ -117,6 +118,7 @@ extension MsgpackWriter {
             write(count: group.count)
         }
         write(count: summary.untestedValues)
+        write(count: summary.untimedValues)
     }
 }
 
@@ -135,7 +137,7 @@ extension MsgpackReader {
     package mutating func readGrepQuery(
         skipsUnknownFields: Bool = true
     ) throws(MsgpackError) -> GrepQuery {
-        let fields = GrepQuery.fields
+        let fields = GrepQuery.encodedFields
         let count = try readArrayCount(upTo: skipsUnknownFields ? fields.count : Int.max)
         guard (GrepQuery.minFieldCount...fields.count).contains(count) else {
             throw .invalid("an array of \(fields.count) elements")
@@ -247,7 +249,7 @@ extension MsgpackReader {
     }
 
     mutating func readHit(into hits: inout HitList) throws(MsgpackError) {
-        try enterArray(7)
+        try enterArray(8)
         let key = try readSlice()
         guard (1...Key.maxLength).contains(key.count) else {
             throw .invalid("a key of 1 to \(Key.maxLength) bytes")
@@ -256,17 +258,19 @@ extension MsgpackReader {
         var totals = HitList.Totals(matchingLines: try readCount(), matches: try readCount())
         let lines = try readSlice()
         totals.binaryOffset = try readOptionalCount()
-        guard let encodings = UInt16(exactly: try readUInt()) else {
+        guard let encodings = UInt32(exactly: try readUInt()) else {
             throw .invalid("a set of encodings")
         }
         totals.encodings = GrepEncodings(rawValue: encodings)
+        guard let time = Int64(exactly: try readUInt()) else { throw .invalid("a record's time") }
+        totals.recordTime = RecordTime(nanoseconds: time - 1)
         guard hits.append(key: key, version: version, totals, lines: lines) else {
             throw .invalid("a valid block of matching lines")
         }
     }
 
     package mutating func readGrepSummary() throws(MsgpackError) -> GrepSummary {
-        try enterArray(11)
+        try enterArray(12)
         var summary = GrepSummary()
         summary.missing = try readPartitions()
         summary.reasons = try readReasons()
@@ -284,6 +288,7 @@ extension MsgpackReader {
             return GrepCount(try reader.readBytes(), count: try reader.readCount())
         }
         summary.untestedValues = try readCount()
+        summary.untimedValues = try readCount()
         return summary
     }
 

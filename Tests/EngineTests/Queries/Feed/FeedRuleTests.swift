@@ -40,7 +40,7 @@ struct FeedCursorTests {
         let (cluster, position) = (NodeID(high: 9, low: 9), GrepPosition(key: Key("k")))
         let text = GrepCursor.text(at: position, of: query, cluster: cluster)
         let cursor = try GrepCursor(text, for: query, cluster: cluster)
-        #expect(cursor == GrepCursor(position, notBefore: WallTime(milliseconds: 1)))
+        #expect(cursor == GrepCursor(position, notBefore: WallTime(milliseconds: 0)))
     }
 
     @Test("the table is not complete for the versions that it has forgotten (rule F2)")
