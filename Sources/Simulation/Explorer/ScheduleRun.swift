@@ -246,9 +246,13 @@ final class ScheduleRun {
         _ operations: [KeyOperation], beside load: [KeyOperation] = [],
         roundTrips: Int = maxRoundTrips
     ) {
+        // A backoff counts in measured round trips, which stay long for a while after the faults.
+        let measured = cluster.processes.compactMap { $0?.node.context.quorumRoundTrip }.max()
+        let excess = max(0, Int(measured?.wholeMilliseconds ?? 0) - 2)
+        if excess > 0 { note("a node has measured round trips of \(excess + 2) ms") }
         var repeating = load.map(start)
         let requests = operations.map(start)
-        let isDone = run(for: 2 * roundTrips) {
+        let isDone = run(for: 2 * roundTrips + 8 * excess) {
             for index in load.indices
             where !open.contains(where: { $0.request == repeating[index] }) {
                 repeating[index] = start(load[index])
