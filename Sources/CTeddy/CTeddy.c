@@ -113,8 +113,8 @@ long grepvine_teddy_find(const grepvine_teddy *teddy, const void *text, long cou
 }
 
 long grepvine_teddy_find_record(
-    const grepvine_teddy *teddy, grepvine_record_layout layout, const void *log, long start,
-    long end, const void *memo, uint8_t max_entry) {
+    const grepvine_teddy *teddy, long min_length, grepvine_record_layout layout, const void *log,
+    long start, long end, const void *memo, uint8_t max_entry) {
     while (start < end) {
         const uint8_t *record = (const uint8_t *)log + start;
         uint32_t length;
@@ -134,7 +134,8 @@ long grepvine_teddy_find_record(
         for (long ahead = 256; ahead + 64 < length && ahead < 2048; ahead += 64) {
             __builtin_prefetch(record + 4096 + ahead);
         }
-        if (grepvine_teddy_find(teddy, record + value, length) < length) break;
+        if (length >= min_length
+            && (!teddy || grepvine_teddy_find(teddy, record + value, length) < length)) break;
         start += (value + length + 8) & ~7L;
     }
     return start;

@@ -30,6 +30,7 @@ struct DocumentScanner {
     var maxTableBytes = Int.max
     /// Whether plain strings are counted as they are found, and yield no match.
     private let countsInPlace: Bool
+    private let countsMatchesInPlace: Bool
     /// A fast scanner for bytes that every matching element contains, or nil if collections have to
     /// be decoded first.
     private var elementPrefilter: Prefilter?
@@ -121,6 +122,7 @@ struct DocumentScanner {
         countsInPlace =
             task.query.sumsAtOwners && isText
             && (counter.readsLines || output == .lineCounts || output == .keys)
+        countsMatchesInPlace = countsInPlace && counter.readsLines
         maxLines = min(
             output == .lineCounts && !counter.readsValues ? .max : 1,
             task.query.limitPerDocument ?? .max)
@@ -271,6 +273,7 @@ struct DocumentScanner {
             switch first {
             case _ where !isOneLine: nil
             case nil, .absent?: false
+            case _ where countsMatchesInPlace: matcher.findMatches(inLine: value)
             case .at?: true
             case let first?: matcher.count(in: value, upTo: 1, first: first) > 0
             }

@@ -29,6 +29,7 @@ struct LineFinder: Sendable {
     private let hasFilter: Bool
     private let maxMatchLength: Int?
     private let minMatchLength: Int
+    private let fixedMatchLength: Int?
     /// Whether the pattern has no look-around assertions, so that a match does not depend on the
     /// surrounding bytes.
     private(set) var hasNoAssertions: Bool
@@ -121,7 +122,7 @@ struct LineFinder: Sendable {
         (self.endsLinesWithCRLF, self.hasFilter) = (endsLinesWithCRLF, hasFilter)
         self.endsLinesAtNUL = endsLinesAtNUL
         (minMatchLength, maxMatchLength) = (syntax.minMatchLength, syntax.maxMatchLength)
-        hasNoAssertions = !syntax.hasAssertions
+        (fixedMatchLength, hasNoAssertions) = (syntax.fixedMatchLength, !syntax.hasAssertions)
         isEmptyPattern = hasNoAssertions && maxMatchLength == 0 && syntax.isNullable
         significantEscapes = SignificantEscapes(syntax)
         automaton = try GlushkovNFA(syntax)
@@ -263,7 +264,9 @@ struct LineFinder: Sendable {
         prefilteredBytes += candidate - start
         while !isPrefilterBypassed {
             guard case .prefiltered(let prefilter) = strategy,
-                let offset = unsafe prefilter.first(in: bytes, from: index, to: bytes.count)
+                let offset =
+                    unsafe index == candidate && candidate > start
+                    ? candidate : prefilter.first(in: bytes, from: index, to: bytes.count)
             else {
                 prefilteredBytes += bytes.count - index
                 return .none
@@ -404,7 +407,9 @@ struct LineFinder: Sendable {
             for offset in 0...end - start { spans.append(offset..<offset) }
             return
         }
-        if spanFinder == nil { spanFinder = MatchSpanFinder(automaton) }
+        if spanFinder == nil {
+            spanFinder = MatchSpanFinder(automaton, fixedLength: fixedMatchLength)
+        }
         guard case .prefiltered(let prefilter) = strategy, hasBoundedMatches else {
             unsafe spanFinder?.find(&spans, in: bytes, start..<end, origin: start, &poller)
             return

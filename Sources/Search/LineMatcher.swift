@@ -597,11 +597,16 @@ extension LineMatcher {
         unsafe !text.isEmpty && text.first(of: 10, from: 0, to: text.count) >= text.count - 1
     }
 
-    /// Calls `body` with each non-empty match in a text that is one line.
-    package mutating func forEachMatch(
-        inLine text: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
-    ) {
+    /// Finds the matches in a text that is one line, and returns whether it has any.
+    package mutating func findMatches(inLine text: UnsafeRawBufferPointer) -> Bool {
         unsafe finder.findSpans(in: text, from: 0, to: text.count - (text.last == 10 ? 1 : 0))
+        return finder.spans.count > 0
+    }
+
+    /// Calls `body` with each non-empty match that the last `findMatches` has found in `text`.
+    package mutating func forEachMatch(
+        in text: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+    ) {
         finder.spans.forEachRange { if !$0.isEmpty { unsafe body(text.part($0)) } }
     }
 

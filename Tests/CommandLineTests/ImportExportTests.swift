@@ -88,8 +88,10 @@ struct ImportExportTests {
     @Test("several files are imported in turn, without the CR of their line ends")
     func severalFiles() async throws {
         let paths = try ["a\r\n\r\nb\r\r\n", "c\r"].map { try directory.write(Array($0.utf8)) }
-        let refused = await node.run("import", paths[0], "/missing", "--format", "lines")
-        #expect(refused.code == .failure && refused.errors.contains("/missing"))
+        for wrong in ["/missing", "/usr"] as [RawArgument] {
+            let refused = await node.run("import", paths[0], wrong, "--format", "lines")
+            #expect(refused.code == .failure && refused.errors.contains("\(wrong): "))
+        }
         #expect(await node.run("keys", "--count").output == "0\n")
         let run = await node.run("import", paths[0], paths[1], "--format", "lines")
         #expect(run.code == .success && run.output.contains("\(paths[1]): imported 1 "))

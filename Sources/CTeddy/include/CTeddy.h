@@ -39,9 +39,10 @@ typedef struct {
 } grepvine_record_layout;
 
 // Passes over the records of a log from the offset `start`, as long as they are strings in place
-// without a sequence. Returns the offset of the first other record, or of the first one from `end`.
+// that are shorter than `min_length` or have no sequence. Without `teddy`, only the length counts.
+// Returns the offset of the first other record, or of the first one from `end`.
 //
 // `memo` is that of `RecordMemo`. If given, a record must also have an entry from 1 to `max_entry`.
 long grepvine_teddy_find_record(
-    const grepvine_teddy *_Nonnull teddy, grepvine_record_layout layout, const void *_Nonnull log,
-    long start, long end, const void *_Nullable memo, uint8_t max_entry);
+    const grepvine_teddy *_Nullable teddy, long min_length, grepvine_record_layout layout,
+    const void *_Nonnull log, long start, long end, const void *_Nullable memo, uint8_t max_entry);

@@ -103,18 +103,16 @@ const untestedNotice = ({ untested_values: values }) =>
   values > 0 && notice("warning", "Not tested.",
     `The JSON path could not read ${count(values, "value")} as a document.`);
 
-const untimedNotice = ({ untimed_values: values }) =>
-  values > 0 && notice("warning", "Left out.",
-    `The time field of ${count(values, "record")} is missing, or is not RFC 3339 or Unix time.`);
-
 function summaryLine(summary, query, isLaterPage) {
   const found = query.target === "unreadable" ? count(summary.documents, "unreadable value")
     : `${count(summary.lines, "line")} in ${count(summary.documents, "document")}`;
+  const untimed = summary.untimed_values;
   const extent = summary.cursor ? " on this page, and more on the next"
     : isLaterPage ? " on this last page" : "";
   return [
     summary.complete ? badge("good", "Complete") : badge("warning", "Incomplete"),
     h("span", query.follow && "Existing matches: ", found, extent),
+    untimed > 0 && badge("warning", `Left out: ${count(untimed, "record")} without a valid time`),
     h("span.note", summary.bytes_searched > 0 && `${size(summary.bytes_searched)} searched in `,
       `${number(summary.elapsed_ms)} ms`),
   ];
@@ -156,7 +154,6 @@ export async function search(query, cursor, signal) {
       !summary.complete && incompleteNotice(summary),
       unreadableNotice(summary, query),
       untestedNotice(summary),
-      untimedNotice(summary),
       isEmpty && emptyState("No matches", place, condition, scopeHint(), inNames),
       cards,
     ],

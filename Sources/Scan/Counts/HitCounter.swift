@@ -58,9 +58,9 @@ struct HitCounter {
         }
     }
 
-    /// Counts the matches in a value that is one line.
+    /// Counts the matches that the matcher has just found in a value of one line.
     mutating func addMatches(inLine value: UnsafeRawBufferPointer, _ matcher: inout LineMatcher) {
-        matcher.forEachMatch(inLine: value) { table.add($0, 1) }
+        matcher.forEachMatch(in: value) { table.add($0, 1) }
     }
 
     /// Counts the last of `hits`, which is that of `record`, and removes it.

@@ -27,23 +27,45 @@ package struct JSONProjection: Sendable {
         else { return nil }
         var object = [UInt8(ascii: "{")]
         for (label, paths) in members {
-            var values: [[UInt8]] = []
-            for path in paths where values.isEmpty {
+            var (values, count) = ([UInt8](), 0)
+            for path in paths where count == 0 {
                 evaluator.reset()
-                let isFound = evaluator.forEachNode(of: path) {
-                    values.append($0.isContainer ? $0.text : unsafe Array($0.bytes))
+                let isFound = evaluator.forEachNode(of: path) { node in
+                    // A path can select a large value many times.
+                    guard object.count + values.count < HitList.maxHitBytes else { return }
+                    if count > 0 { values.append(UInt8(ascii: ",")) }
+                    if node.isContainer {
+                        values += node.text
+                    } else {
+                        unsafe values.append(raw: node.bytes)
+                    }
+                    count += 1
                 }
                 guard isFound != nil else { return nil }
             }
-            guard !values.isEmpty else { continue }
+            guard count > 0 else { continue }
             if object.count > 1 { object.append(UInt8(ascii: ",")) }
             object += label
-            if !paths[0].isSingular { object.append(UInt8(ascii: "[")) }
-            object += values.joined(separator: [UInt8(ascii: ",")])
-            if !paths[0].isSingular { object.append(UInt8(ascii: "]")) }
+            object +=
+                paths[0].isSingular ? values : [UInt8(ascii: "[")] + values + [UInt8(ascii: "]")]
             guard object.count < HitList.maxHitBytes else { return nil }
         }
-        return object + [UInt8(ascii: "}")]
+        object.append(UInt8(ascii: "}"))
+        return object.allSatisfy { $0 < 0x7f } ? object : Self.printable(object)
+    }
+
+    /// Replaces invalid UTF-8, which is not JSON, and escapes the control characters that JSON
+    /// allows but a terminal would obey.
+    private static func printable(_ object: [UInt8]) -> [UInt8] {
+        var text: [UInt8] = []
+        for scalar in String(decoding: object, as: UTF8.self).unicodeScalars {
+            if (0x7f...0x9f).contains(scalar.value) {
+                text += "\\u00\(String(scalar.value, radix: 16))".utf8
+            } else {
+                UTF8Decoding.forEachByte(of: scalar.value) { text.append($0) }
+            }
+        }
+        return text
     }
 
     /// Replaces the lines of the last hit with the object of its string, or marks the hit as

@@ -87,11 +87,7 @@ package struct TrigramIndexView: Sendable {
             let room = limit - found.count
             while members != 0, count < room {
                 let number = first &+ members.trailingZeroBitCount
-                let document = IndexedDocument(
-                    number: UInt32(truncatingIfNeeded: number),
-                    offset: UInt32(
-                        truncatingIfNeeded: documentTable.uint32(number &* Self.documentBytes)),
-                    attributes: attributes(of: number))
+                let document = entry(number)
                 let partition = document.attributes.bits & 1023
                 let isOwned = owned[Int(partition >> 6)] &>> UInt64(partition) & 1
                 batch[count] = document
@@ -106,10 +102,15 @@ package struct TrigramIndexView: Sendable {
         range = (found.count >= limit && next < end ? next : range.upperBound)..<range.upperBound
     }
 
+    /// Reads the entry of a document, whose number must be below `documentCount`.
     @inline(__always)
-    private func attributes(of document: Int) -> DocumentAttributes {
-        let bits = documentTable.uint32(document &* Self.documentBytes &+ 2) >> 16
-        return DocumentAttributes(bits: UInt16(truncatingIfNeeded: bits))
+    private func entry(_ number: Int) -> IndexedDocument {
+        let start = unsafe documentTable.bytes.address(number &* Self.documentBytes)
+        let bits = unsafe start.loadUnaligned(fromByteOffset: 4, as: UInt16.self).littleEndian
+        return IndexedDocument(
+            number: UInt32(truncatingIfNeeded: number),
+            offset: unsafe start.loadUnaligned(as: UInt32.self).littleEndian,
+            attributes: DocumentAttributes(bits: bits))
     }
 
     /// Removes the documents whose forms are at most `decided`, apart from those in `passing`.
@@ -118,16 +119,15 @@ package struct TrigramIndexView: Sendable {
     package func removeDocuments(
         from set: inout BlockSet, upTo decided: ValueForms, exceptAt passing: BlockSet
     ) {
-        let highest = decided.rawValue
+        let (highest, last) = (decided.rawValue, UInt(segmentBytes))
         for first in stride(from: 0, to: documentCount, by: 64) where set.words[first / 64] != 0 {
             var removed: UInt64 = 0
             for number in first..<min(documentCount, first + 64) {
                 // A corrupt offset may remove a document, as it would otherwise be skipped.
-                let offset = min(
-                    segmentBytes, Int(documentTable.uint32(number &* Self.documentBytes)))
-                let unit = UInt(truncatingIfNeeded: offset) / UInt(Self.minRecordBytes)
+                let document = entry(number)
+                let unit = min(last, UInt(document.offset)) / UInt(Self.minRecordBytes)
                 let passes = passing.words[Int(truncatingIfNeeded: unit >> 6)] &>> unit & 1
-                let isDecided: UInt64 = attributes(of: number).formBits <= highest ? 1 : 0
+                let isDecided: UInt64 = document.attributes.formBits <= highest ? 1 : 0
                 removed |= (isDecided & ~passes) &<< number
             }
             set.words[first / 64] &= ~removed

@@ -1,5 +1,4 @@
 import CTeddy
-import GrepvineDistCore
 
 /// An immutable scanner for the bytes that every match must contain (docs/design/grep.md).
 ///
@@ -8,7 +7,7 @@ import GrepvineDistCore
 /// those that are most selective in a sample of the text.
 @safe package final class Prefilter: @unchecked Sendable {
     // Sendable: the tables do not change after `init`.
-    private let teddy = UnsafeMutablePointer<grepvine_teddy>.allocate(capacity: 1)
+    let teddy = UnsafeMutablePointer<grepvine_teddy>.allocate(capacity: 1)
     /// The length in bytes of the longest sequence.
     let length: Int
     /// All bytes that the sequences accept.
@@ -125,24 +124,6 @@ import GrepvineDistCore
     @inline(__always)
     func isMatch(at offset: Int, in text: UnsafeRawBufferPointer) -> Bool {
         unsafe isExact && text[offset] < 0x80
-    }
-
-    /// See `ValueScreen.nextRecord`.
-    func nextRecord(
-        in log: UnsafeRawPointer, _ offsets: Range<Int>, memo: UnsafeRawPointer?,
-        upTo forms: ValueForms,
-        firstSpecialType: UInt8
-    ) -> Int {
-        let layout = grepvine_record_layout(
-            value_length: UInt8(RecordLayout.valueLength),
-            key_length: UInt8(RecordLayout.keyLength),
-            flags: UInt8(RecordLayout.flags), type: UInt8(RecordLayout.contentType),
-            header_size: UInt8(RecordLayout.headerSize),
-            first_other_type: firstSpecialType,
-            other_flags: RecordLayout.isTombstone | RecordLayout.isStub | RecordLayout.isCompressed,
-            expiry_flag: RecordLayout.expires)
-        return unsafe grepvine_teddy_find_record(
-            teddy, layout, log, offsets.lowerBound, offsets.upperBound, memo, forms.rawValue + 1)
     }
 
     /// Returns the leftmost offset at which a sequence lies entirely within `start..<end`.

@@ -1,8 +1,11 @@
+import CTeddy
+import GrepvineDistCore
+
 /// What a first look at the stored bytes of a value has shown.
 package enum FirstMatch: Equatable {
     /// The stored bytes have no match.
     case absent
-    /// No match lies before the line with this offset, at which the prefilter may resume.
+    /// The offset of the prefilter's first candidate, or 0 if nothing is known.
     case possible(Int)
     /// An offset in the first matching line.
     case at(Int)
@@ -24,9 +27,11 @@ package enum FirstMatch: Equatable {
     private let ignoresQuoted: Bool
     /// Whether its matches are also the same.
     private let keepsMatchesInQuoted: Bool
-    /// The highest forms in which a value without a candidate of the prefilter has no match; nil if
-    /// the pattern has no prefilter.
+    /// The highest forms in which a value that `nextRecord` passes over has no match; nil if it
+    /// would pass over few.
     package let decidedForms: ValueForms?
+
+    private static let minSelectiveLength = 128
 
     init(identity: UInt32, _ prefilter: Prefilter?, minLength: Int, _ escapes: SignificantEscapes) {
         let ignoresQuoted = escapes.ignoresQuoted
@@ -34,9 +39,9 @@ package enum FirstMatch: Equatable {
             ignoresQuoted && !"nr".utf8.contains(where: escapes.mayMatchSpelling)
         unsafe self.prefilter = prefilter.map(Unmanaged.passUnretained)
         (self.identity, self.minLength, self.ignoresQuoted) = (identity, minLength, ignoresQuoted)
-        decidedForms = prefilter.map {
-            ignoresQuoted || $0.findsAll(in: .quoted) ? .quoted : .plain
-        }
+        decidedForms =
+            prefilter.map { ignoresQuoted || $0.findsAll(in: .quoted) ? .quoted : .plain }
+            ?? (minLength >= Self.minSelectiveLength ? .escaped : nil)
     }
 
     /// Searches the stored bytes of a value that is not encoded. Returns nil if no spelling of it
@@ -54,8 +59,8 @@ package enum FirstMatch: Equatable {
         }
     }
 
-    /// Returns the start of the first record among `offsets` that is not a string in place without
-    /// a candidate of the prefilter, or else the start of the next record after them.
+    /// Returns the start of the first record among `offsets` that is not a string in place, or
+    /// whose stored bytes may match. Otherwise returns the start of the next record after them.
     ///
     /// - Parameters:
     ///   - memo: If given, a record's forms plus one must be noted there, and be `decidedForms`.
@@ -64,11 +69,16 @@ package enum FirstMatch: Equatable {
         in log: UnsafeRawPointer, _ offsets: Range<Int>, memo: UnsafeRawPointer?,
         firstSpecialType: UInt8
     ) -> Int {
-        unsafe prefilter?._withUnsafeGuaranteedRef {
-            unsafe $0.nextRecord(
-                in: log, offsets, memo: memo, upTo: decidedForms ?? .plain,
-                firstSpecialType: firstSpecialType)
-        } ?? offsets.lowerBound
+        let layout = grepvine_record_layout(
+            value_length: UInt8(RecordLayout.valueLength),
+            key_length: UInt8(RecordLayout.keyLength),
+            flags: UInt8(RecordLayout.flags), type: UInt8(RecordLayout.contentType),
+            header_size: UInt8(RecordLayout.headerSize), first_other_type: firstSpecialType,
+            other_flags: RecordLayout.isTombstone | RecordLayout.isStub | RecordLayout.isCompressed,
+            expiry_flag: RecordLayout.expires)
+        return unsafe grepvine_teddy_find_record(
+            prefilter?._withUnsafeGuaranteedRef { unsafe $0.teddy }, minLength, layout, log,
+            offsets.lowerBound, offsets.upperBound, memo, (decidedForms ?? .plain).rawValue + 1)
     }
 
     /// Returns whether a value may have other matching lines than its stored bytes have.

@@ -16,6 +16,7 @@ struct MatchSpanFinder: Sendable {
     }
 
     private let automaton: GlushkovNFA
+    private let fixedLength: Int?
     private var dfa: ReverseReachabilityDFA
     /// The range of the line that was read last. `stateIDs` holds the state at each of its offsets,
     /// including its end.
@@ -25,8 +26,9 @@ struct MatchSpanFinder: Sendable {
     /// on top.
     private var pendingWindows: [Window] = []
 
-    init(_ automaton: GlushkovNFA) {
-        self.automaton = automaton
+    /// - Parameter fixedLength: See `RegexAST.fixedMatchLength`.
+    init(_ automaton: GlushkovNFA, fixedLength: Int? = nil) {
+        (self.automaton, self.fixedLength) = (automaton, fixedLength)
         dfa = ReverseReachabilityDFA(automaton)
     }
 
@@ -151,6 +153,13 @@ struct MatchSpanFinder: Sendable {
         _ poller: inout CancellationPoller
     ) -> Range<Int>? {
         var index = start
+        // A fixed length leaves no choice of where a match ends.
+        if let fixedLength, start + 4 * fixedLength <= window.upperBound || pendingWindows.isEmpty {
+            for _ in 0..<fixedLength {
+                index += unsafe max(1, (~bytes[index]).leadingZeroBitCount)
+            }
+            return start..<index
+        }
         let starts = automaton.startTransitions[before.rawValue]
         var target = chooseTransition(of: starts, starts.indices, at: index)
         let (transitions, offsets) = (automaton.transitions, automaton.transitionOffsets)

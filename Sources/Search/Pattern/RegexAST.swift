@@ -52,6 +52,27 @@ indirect enum RegexAST: Hashable, Sendable {
         return min(length, 1 << 16)
     }
 
+    /// The number of scalars in every match; nil if it varies or exceeds 65,535.
+    var fixedMatchLength: Int? {
+        switch self {
+        case .empty, .look: return 0
+        case .scalars: return 1
+        case .concatenation(let items):
+            var sum = 0
+            for item in items {
+                guard let length = item.fixedMatchLength else { return nil }
+                sum += length
+            }
+            return sum < 1 << 16 ? sum : nil
+        case .alternation(let branches):
+            let lengths = Set(branches.map(\.fixedMatchLength))
+            return lengths.count == 1 ? lengths.first ?? nil : nil
+        case .repetition(let item, let minCount, let maxCount, _):
+            guard minCount == maxCount, let length = item.fixedMatchLength else { return nil }
+            return length * minCount < 1 << 16 ? length * minCount : nil
+        }
+    }
+
     /// Whether the pattern contains a look-around assertion such as `^`, `$` or `\b`.
     var hasAssertions: Bool {
         switch self {

@@ -52,7 +52,7 @@ struct GrepCommandOptions {
         query.options.decodesMatches = style.onlyMatching && style.format != .json
         if query.output != .lines { (query.contextBefore, query.contextAfter) = (0, 0) }
         style.hasContext = query.contextBefore > 0 || query.contextAfter > 0
-        configureBinaryMode(values, isTerminal: console.output.isTerminal)
+        configureBinaryMode(values)
         if let problem = query.targetProblem { throw CommandError(problem) }
     }
 
@@ -188,28 +188,29 @@ struct GrepCommandOptions {
             let countsMatches = values[.countMatches] || style.onlyMatching
             style.format = countsMatches && !query.options.inverted ? .matchCounts : .counts
             query.output = style.format == .counts ? .lineCounts : .matchCounts
-        } else if keys || isQuiet || listsUnreadable
+        } else if keys || isQuiet && query.fields.isEmpty || listsUnreadable
             || (query.target == .keys && !style.onlyMatching)
         {
             style.format = .keys
             query.output = values[.filesWithoutMatch] ? .keysWithoutMatch : .keys
         }
-        if style.omitsHits, query.output != .keysWithoutMatch, !listsUnreadable {
+        if style.omitsHits, query.output != .keysWithoutMatch, !listsUnreadable,
+            query.fields.isEmpty
+        {
             query.output = query.options.inverted ? .lineCounts : .matchCounts
         }
         if isQuiet, query.limit == nil { query.limit = 1 }
-        if values[.quiet] { query.fields = [] }
     }
 
     /// Selects how binary documents are handled. A cache holds many binary values, so they are
     /// searched by default.
-    private mutating func configureBinaryMode(_ values: ResolvedSettings, isTerminal: Bool) {
+    private mutating func configureBinaryMode(_ values: ResolvedSettings) {
         if values[.binaryAsText] {
             query.binary = .text
         } else if values[.binary] {
             query.binary = .report
         } else {
-            style.escapesBinaryLines = query.fields.isEmpty || isTerminal
+            style.escapesBinaryLines = query.fields.isEmpty
         }
         // With JSON output, a binary document's matching lines are all printed, with the offset of
         // its NUL byte, instead of a "binary file matches" notice.

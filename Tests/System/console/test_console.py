@@ -109,12 +109,13 @@ def test_fields_are_columns_in_the_order_of_the_records_own_times(nodes, console
     records = [json.dumps({
         "ts": 1_700_000_000 + n * 37 % 900, "status": [200, 404, 500][n % 3],
         "user": {"id": 2**63 + n}, "message": f"GET /items/{n} " + "and much more " * 20})
-        for n in range(900)]
+        for n in range(900)] + ['{"status": 200}']
     nodes[0].request("POST", "/v1/ingest?prefix=log:&consistency=all", "\n".join(records))
     page = console(nodes[0], "?fields=status,user.id,message&time=ts", timezone_id="UTC",
                    viewport={"width": 1400, "height": 850})
     shows(page, ".fields th", ["Time", "status", "user.id", "message"], "each field is a column")
     shows(page, ".histogram", "2023-11-14 22:13", "the histogram uses the time field")
+    shows(page, "#summary", "Left out: 1 record", "a record without a time is counted")
     first = page.locator(".fields tbody tr").first.locator("td")
     expect(first.nth(0)).to_contain_text("2023-11-14 22:28:19")
     visible = page.locator(".fields tbody tr").evaluate_all(

@@ -1,4 +1,3 @@
-import Glibc
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineDocuments
@@ -28,11 +27,8 @@ extension Command {
         if try MigrationOptions.isRequested(by: invocation) {
             return try await Migration(invocation).run()
         }
-        // A file that is missing must be noticed before any other is stored.
-        for path in invocation.arguments
-        where path != "-" && !path.bytes.withPath({ access($0, R_OK) == 0 }) {
-            throw CommandError("\(path): \(systemError)")
-        }
+        // A wrong name must be noticed before any other file is stored.
+        for path in invocation.arguments { try ImportInput.checkReadable(path) }
         let interruption = Interruption()
         let first = try Importer(invocation, invocation.arguments[0], interruption)
         return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
@@ -109,6 +105,7 @@ private struct Importer {
             let more = ", and up to \(totals.unconfirmed.grouped) more may be stored"
             report.note(
                 "this run stored \(totals.stored.grouped) documents"
+                    + (invocation.arguments.count > 1 ? " of \(input.name)" : "")
                     + (totals.unconfirmed > 0 ? more : ""))
             // The outcome of the last request may be that nothing was written.
             if let failure = error as? Failure, totals.stored + totals.unconfirmed > 0 {

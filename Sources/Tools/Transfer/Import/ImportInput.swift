@@ -23,6 +23,19 @@ final class ImportInput {
         guard descriptor >= 0 else { throw CommandError("\(path): \(systemError)") }
     }
 
+    /// Throws if a file is missing, unreadable or a directory. It opens nothing, because opening a
+    /// pipe waits for a writer.
+    static func checkReadable(_ path: RawArgument) throws(CommandError) {
+        guard path != "-" else { return }
+        var info = stat()
+        guard path.bytes.withPath({ stat($0, &info) == 0 && access($0, R_OK) == 0 }) else {
+            throw CommandError("\(path): \(systemError)")
+        }
+        guard info.st_mode & S_IFMT != S_IFDIR else {
+            throw CommandError("\(path): is a directory")
+        }
+    }
+
     deinit { if !isStandardInput, descriptor >= 0 { close(descriptor) } }
 
     /// The current size of a named regular file; nil for an input that can only be streamed.
