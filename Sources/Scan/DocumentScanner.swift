@@ -82,7 +82,7 @@ struct DocumentScanner {
     private var isSampling: Bool
 
     /// The number of bytes visited between checks of the deadline.
-    private static let pollInterval = 128 << 10
+    private static let pollInterval = 32 << 10
     /// The number of bytes after which a search is worth adapting to its data.
     private static let bytesBeforeAdapting: UInt64 = 512 << 10
 
@@ -111,7 +111,7 @@ struct DocumentScanner {
         (screen, needsMatches) = (matcher.screen, matcher.needsMatches)
         (times, isText) = (try RecordTimeReader(task), task.query.binary == .text)
         let isCostly = [matcher.hasCostlyPath, counter.hasCostlyPath].contains(true)
-        pathCost = isCostly ? Self.pollInterval / 16 : 0
+        pathCost = isCostly ? Self.pollInterval / 4 : 0
         elementPrefilter = matcher.elementPrefilter
         usesScreen = !ignoresValues && target != .unreadableValues
         isSampling = !task.query.selectsEveryDocument
