@@ -87,7 +87,10 @@ struct ImportExportTests {
 
     @Test("several files are imported in turn, without the CR of their line ends")
     func severalFiles() async throws {
-        let paths = try ["a\r\n\r\nb\r\r\n", "c\r"].map { try directory.write(Array($0.utf8)) }
+        let paths = try [
+            directory.write("a\r\n\r\nb\r\r\n".utf8, to: "first"),
+            directory.write("c\r".utf8, to: "second"),
+        ]
         for wrong in ["/missing", "/usr"] as [RawArgument] {
             let refused = await node.run("import", paths[0], wrong, "--format", "lines")
             #expect(refused.code == .failure && refused.errors.contains("\(wrong): "))
