@@ -39,6 +39,16 @@ struct SweepTests {
                 fixture.set(key(number), document(needle))
                 fixture.delete(key(number))
             case 2: fixture.set(Key("\"\(needle)\" \(number)"), document())
+            case 10, 11:
+                // An expiry lengthens the record's header.
+                let isMatch = number % spacing == 11
+                let record = Record(
+                    key: key(number), version: Version(clock: .init(rawValue: 1), origin: 1),
+                    expiry: WallTime(milliseconds: 1 << 44),
+                    value: isMatch ? document(needle) : document())
+                let outcome = fixture.store.merge(batch: [record])
+                #expect(outcome == .accepted)
+                if isMatch { matching.append(key(number)) }
             default: fixture.set(key(number), document())
             }
         }
