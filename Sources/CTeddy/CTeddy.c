@@ -129,7 +129,7 @@ long grepvine_teddy_find_record(
             if ((uint8_t)((entries >> (start >> 4 & 6) & 3) - 1) >= max_entry) break;
         }
         long value = layout.header_size + key_length + (flags & layout.expiry_flag ? 8 : 0);
-        // The distance lets memory deliver at its full rate while the values are searched.
+        // Prefetching this far ahead hides the latency of memory.
         for (int line = 0; line < 4; line++) __builtin_prefetch(record + 4096 + 64 * line);
         for (long ahead = 256; ahead + 64 < length && ahead < 2048; ahead += 64) {
             __builtin_prefetch(record + 4096 + ahead);

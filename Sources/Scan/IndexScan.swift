@@ -13,7 +13,7 @@ struct IndexScan {
     private let offsets: Range<Int>
     private var window: [IndexedDocument] = []
     private var position = 0
-    /// The number of the window's documents that the processor was told to load.
+    /// The number of the window's documents that have been prefetched.
     private var loaded = 0
     private var isWindowOpen = false
     private var windowSize: Int

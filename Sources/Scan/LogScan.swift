@@ -107,7 +107,7 @@ struct LogScan {
                 let start = next
                 let record = isCold ? segment.record(at: start) : step.record(at: start)
                 let size = record.size
-                // The distance lets memory deliver at its full rate while the values are searched.
+                // Prefetching this far ahead hides the latency of memory.
                 record.prefetch(lines: min(size / 64 + 1, 32), distance: 4096)
                 next &+= size
                 if record.isCompressed { saved += record.originalSize - size }

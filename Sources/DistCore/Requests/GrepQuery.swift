@@ -115,9 +115,9 @@ public struct GrepQuery: Hashable, Sendable {
     /// The members to return instead of the matching lines, such as `status`, `user.id` or any JSON
     /// path (`--fields`). The default is none, and the limit is `maxFields`.
     ///
-    /// Each matching string, hash or element becomes one line: a JSON object with these names, less
-    /// those that it lacks. A path that can select several values gives an array. Values that are
-    /// not documents are counted in `GrepSummary.untestedValues`.
+    /// Each matching string, hash or element becomes one line: a JSON object with these names.
+    /// Missing members are omitted. A path that can select several values gives an array. Values
+    /// that are not documents are counted in `GrepSummary.untestedValues`.
     public var fields: [String] = []
     /// Replaces the hits with `GrepSummary.counts`. `limit` then applies to the groups, and the
     /// query takes no cursor or order. The default, nil, returns hits.

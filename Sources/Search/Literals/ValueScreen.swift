@@ -1,7 +1,7 @@
 import CTeddy
 import GrepvineDistCore
 
-/// What a first look at the stored bytes of a value has shown.
+/// The result of screening the stored bytes of a value.
 package enum FirstMatch: Equatable {
     /// The stored bytes have no match.
     case absent
