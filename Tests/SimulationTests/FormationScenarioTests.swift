@@ -52,6 +52,19 @@ struct FormationScenarioTests {
         for index in 0..<5 { #expect(Self.members(simulator, seenBy: index) == 5) }
     }
 
+    @Test("a node that starts with a clock days ahead joins once the clock is corrected (S1)")
+    func futureBootEpoch() {
+        let simulator = Self.simulator(3, expecting: 2)
+        for index in 0..<2 { simulator.start(index) }
+        Self.advance(10_000, simulator)
+        simulator.machines[2].setClock(ahead: .seconds(3 * 86_400))
+        simulator.start(2)
+        Self.advance(5000, simulator)
+        simulator.machines[2].setClock(ahead: .zero)
+        Self.advance(40_000, simulator)
+        for index in 0..<3 { #expect(Self.members(simulator, seenBy: index) == 3) }
+    }
+
     @Test("a third node joins a two-node cluster and recovers its data first (P5, R5)")
     func last() {
         let simulator = Self.simulator(3, expecting: 2)

@@ -29,8 +29,10 @@ extension ClockSkewMonitor {
         context.time.members = context.topology?.members.count { $0.state != .joining } ?? 0
         pending = pending.filter { context.peers[$0.key] != nil }
         context.time.removePeers { context.peers[$0] == nil }
+        var isIgnored = false
         for peer in context.peers.all where peer.isConnected {
             if isStalled(peer, context) {
+                isIgnored = true
                 context.warn("peer-silent", ["member": .text(peer.name)])
                 context.effects.append(.reconnect(peer.id))
                 pending[peer.id] = nil
@@ -43,7 +45,7 @@ extension ClockSkewMonitor {
         context.distance.update(peers: peers, members: members.count)
         if replica.endWaitForTime(context) { context.events.append(.metadataChanged) }
         warnAboutSkew(&context)
-        renewBootEpoch(&context)
+        renewBootEpoch(isIgnored: isIgnored, &context)
     }
 
     /// Whether the connection to a peer delivers nothing although gossip reaches the peer, as
@@ -158,12 +160,15 @@ extension ClockSkewMonitor {
 
     /// Replaces a boot epoch that lies too far in the future with the current time. Such an epoch
     /// results from starting with a clock that was days ahead, and peers reject it.
-    private mutating func renewBootEpoch(_ context: inout NodeContext) {
-        // By a clock that is days behind, a valid epoch would look as wrong.
+    private mutating func renewBootEpoch(isIgnored: Bool, _ context: inout NodeContext) {
+        // By a clock that is days behind, a valid epoch would look as wrong. A node that has not
+        // joined cannot check its clock, because peers do not answer a node that they reject.
         var time = context.time
-        guard context.bootEpoch > context.maxBootEpoch, time.isKnown,
-            time.corrected(context.now).wall - context.now.wall <= VersionClock.tolerance
-        else { return }
+        let trustsClock =
+            time.isKnown
+            ? time.corrected(context.now).wall - context.now.wall <= VersionClock.tolerance
+            : isIgnored && context.topology == nil
+        guard context.bootEpoch > context.maxBootEpoch, trustsClock else { return }
         let previous = context.bootEpoch
         context.bootEpoch = UInt64(max(1, context.now.wall.milliseconds))
         context.clock.update(origin: NodeContext.origin(context.id, context.bootEpoch))
