@@ -24,6 +24,7 @@ private let target: any FuzzTarget.Type = {
     case "patterns": PatternTarget.self
     case "decoders": DecoderTarget.self
     case "serializers": SerializerTarget.self
+    case "documents": DocumentTarget.self
     case "c": CTarget.self
     default: fatalError("FUZZ_TARGET must be one of the Makefile's FUZZ_TARGETS")
     }

@@ -63,7 +63,8 @@ enum HTTPTarget: FuzzTarget {
             + [
                 "GET /v1/grep?pattern=o&follow&existing=1", "GET /v1/stats?prefix=a",
                 "GET /v1/changes?prefix=a&existing&values&expiries&follow=0",
-                "GET /v1/changes?cursor=AAAA&limit=1",
+                "GET /v1/changes?cursor=AAAA&limit=1", "GET /v1/keys/a.json?path=$.a[1].b",
+                "GET /v1/grep?pattern=&fields=a&timefield=$.a[0]&sortr=time",
             ]
         return targets.map { FuzzInput.seed(0, text: ["\($0) HTTP/1.1\r\nHost: a\r\n\r\n"]) }
             + [authorization, "Authorization: Basic YW5uOng=\r\n"].map {
@@ -77,6 +78,12 @@ enum HTTPTarget: FuzzTarget {
                     text: [
                         "PUT /v1/keys/a HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1",
                         ";a=\"b\"\r\nx\r\n0\r\nA: b\r\n\r\n",
+                    ]),
+                FuzzInput.seed(
+                    0,
+                    text: [
+                        "PATCH /v1/keys/a.json HTTP/1.0\r\nContent-Length: 10\r\n"
+                            + "Content-Type: application/merge-patch+json\r\n\r\n{\"a\":null}"
                     ]),
                 FuzzInput.seed(bodies, text: [#"{"pattern":"t\u0077o","glob":["*"],"limit":1}"#]),
                 FuzzInput.seed(

@@ -1,13 +1,14 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineSearch
+
+@testable import GrepvineSearch
 
 /// Compiles the first part as a pattern and matches the second part with it. The low three bits of
 /// the options select the pattern language, and the others are grep options.
 enum PatternTarget: FuzzTarget {
     private enum Language: UInt8 {
         case redisGlob = 2
-        case jsonPath, fixedString, accessRules
+        case jsonPath, fixedString, accessRules, literalList
     }
 
     static func run(_ input: FuzzInput) {
@@ -17,6 +18,7 @@ enum PatternTarget: FuzzTarget {
         case .jsonPath: subject.withUnsafeBytes { checkPath(input.text(0), in: $0) }
         case .accessRules: checkAccess(rules: input.text(0), to: subject)
         case .fixedString: grep(input, isLiteral: true)
+        case .literalList: checkList(input)
         case nil: grep(input, isLiteral: false)
         }
     }
@@ -50,6 +52,20 @@ enum PatternTarget: FuzzTarget {
             "the fast path allows a read that the general check refuses")
     }
 
+    /// Requires that an alternation finds the same when a long literal makes it a `LiteralList`.
+    private static func checkList(_ input: FuzzInput) {
+        let filler = "|" + String(repeating: "z", count: PatternLimits.maxLength)
+        let verdicts = [input.text(0), input.text(0) + filler].compactMap { pattern -> Bool? in
+            var query = GrepQuery(pattern)
+            query.options.ignoresCase = input.has(8)
+            query.options.wholeWords = input.has(16)
+            let document = input[1]
+            guard var matcher = try? LineMatcher(query) else { return nil }
+            return matcher.hasMatch(in: document.span.bytes)
+        }
+        precondition(Set(verdicts).count < 2, "the list and the automaton disagree")
+    }
+
     private static func grep(_ input: FuzzInput, isLiteral: Bool) {
         var query = GrepQuery(input.text(0))
         query.options.isLiteral = isLiteral
@@ -72,6 +88,7 @@ enum PatternTarget: FuzzTarget {
             #"two ^t.*3$ (a|b)+c? [^a-c\d]{2,3} (?i:\x{e9})\b [[:alpha:]&&[^x]] \p{Greek}"#
         return regexes.words.map { FuzzInput.seed(0, text: [$0, text]) } + [
             FuzzInput.seed(Language.fixedString.rawValue | 8, text: ["two", text]),
+            FuzzInput.seed(Language.literalList.rawValue | 24, text: [#"two|c\.txt|É"#, text]),
             FuzzInput.seed(
                 Language.accessRules.rawValue,
                 text: ["on +@read -set %R~a[b-d]* &c? maxrps=5 (+get ~x*)", "ab"]),

@@ -75,6 +75,9 @@ enum RESPTarget: FuzzTarget {
         "SET a text;GREP t.x IGNORECASE;INFO;CLIENT LIST;CLUSTER SLOTS;CONFIG GET *",
         "ACL SETUSER u on ~a* %R~b* &c* +@read (+set ~d);ACL GETUSER u;ACL LOG;ACL DELUSER u",
         "AUTH \(FuzzCluster.token);ACL WHOAMI;GET b;SET b 1;HELLO 3 AUTH ann wrong",
+        #"JSON.SET a $ {"b":[1]};JSON.MERGE a $ {"c":2};JSON.NUMINCRBY a $..c 1;JSON.DEL a $.b[0]"#,
+        #"SET a {"t":1,"b":"x"};JSON.GET a INDENT _ $.b .t;GREP x TIMEFIELD t SORT time FIELDS b"#,
+        #"HSET a t 1 b {"c":1};GREP @@ JSONPATH $.b.c==1 TIMEFIELD t COUNTBY 1h"#,
         "SET @5 @6;HSET a @5 @6;SADD b @6",
     ].map { $0.split(separator: ";").map(String.init) }
 

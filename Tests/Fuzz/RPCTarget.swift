@@ -113,7 +113,14 @@ final class RPCTarget: FuzzTarget {
         (followed.start, followed.grep) = (.existing, GrepQuery("a+"))
         var resumed = ChangeQuery()
         (resumed.start, resumed.includesValues) = (.cursor("AAAA"), true)
+        var projected = GrepQuery("")
+        (projected.fields, projected.timeField, projected.order) = (["a"], "t", .newestFirst)
+        let commands = ["HSET a f 1", "LPUSH b x"].map { $0.words.map { Array($0.utf8) } }
         let requests: [Request] = [
+            .grep(projected), .commands(commands, isTransaction: true),
+            .commands([commands[0]], isTransaction: false), .trackedGet(key),
+            .subscription(.open(names: ["a*"], arePatterns: true)), .subscription(.next(stream: 1)),
+            .subscription(.close(stream: 1)), .invalidations(after: 0),
             .changes(ChangeQuery()), .changes(followed), .changes(resumed), .changesNext(stream: 1),
             .changesCancel(stream: 1), .statistics(StatisticsQuery(prefix: [97])),
             .get(key, nil), .set(key, value: [49], .text, .after(.seconds(1)), .all),
@@ -151,10 +158,16 @@ final class RPCTarget: FuzzTarget {
         var counts: [UInt8: Int] = [:]
         let commands = [
             "SET a 1", "GET a", "INCR a", "INCR b", "MSET a 1 b 2", "KEYS *", "GREP a", "FLUSHALL",
-            "PUBLISH a b", "PUBSUB CHANNELS", "DBSIZE",
+            "PUBLISH a b", "PUBSUB CHANNELS", "HGET a f", "TTL a", "LPUSH a x", "BLPOP a b 1",
+            "DBSIZE",
         ]
         for command in commands {
             let cluster = ThreeNodeCluster()
+            // A change of a long list travels as a delta.
+            if command.hasPrefix("LPUSH") {
+                _ = cluster.client.send(RESPTarget.command(words: Array("LPUSH a @0".utf8)))
+                _ = cluster.exchange()
+            }
             let start = [Step.command.rawValue] + command.utf8
             _ = cluster.client.send(RESPTarget.command(words: Array(command.utf8)))
             // The last cluster runs long enough for repair and tombstone collection.

@@ -12,7 +12,11 @@ enum SerializerTarget: FuzzTarget {
         precondition(bounds == bounds.sorted(), "binary strings overlap or lie outside the JSON")
         precondition(json.count <= limit && !json.contains(10), "not one line within the limit")
         precondition(String(validating: json, as: UTF8.self) != nil, "invalid UTF-8")
-        var tokenizer = JSONTokenizer(json, maxDepth: 256)
+        requireJSON(json)
+    }
+
+    static func requireJSON(_ json: [UInt8]) {
+        var tokenizer = JSONTokenizer(json, maxDepth: 4096)
         do {
             try skipValue(&tokenizer)
             try tokenizer.finish()
