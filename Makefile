@@ -11,7 +11,8 @@ CORPUS ?= corpus
 # benchmarks that compare two builds.
 OLD ?=
 # `make fuzz`: the targets, the time for each, and how many run at once.
-FUZZ_TARGETS ?= resp commands rpc http cursors gossip restore patterns decoders serializers c
+FUZZ_TARGETS ?= resp commands rpc http cursors gossip restore patterns decoders serializers \
+	documents c
 FUZZ_SECONDS ?= 600
 FUZZ_JOBS ?= 1
 # Installation prefix for `make install`.
@@ -160,7 +161,7 @@ check: build ## run what CI runs: lint, all Swift tests, the system tests and 10
 	@$(MAKE) $(BUILT) --old-file=release-all thorough-test
 	@$(call BESIDE,"$(RELEASED)/grepvine-sim" --seeds 1..100,$(MAKE) $(BUILT) system-test)
 
-release-check: deps ## run every check of a release and write its report (hours); ONLY='soak seeds-*'
+release-check: deps ## run every check of a release and write its report (hours); ONLY='soak-* seeds-1'
 	@set -f; Scripts/release-check.py $(ONLY)
 
 demo: deps ## start three nodes, load and search documents, kill one node and add one
@@ -174,7 +175,8 @@ bench: CHOSEN = $(or $(ONLY),one-node library client)
 bench: ## run benchmarks; ONLY=list shows their names, and OLD=path adds a second binary
 	$(if $(filter-out $(BENCHMARKS),$(CHOSEN)),$(error the benchmarks are $(sort $(BENCHMARKS))))
 	@$(MAKE) --no-print-directory release
-	$(if $(filter library,$(CHOSEN)),$(SWIFT) build $(RELEASE_FLAGS) --product grepvine-bench-library)
+	$(if $(filter library soak,$(CHOSEN)),\
+		$(SWIFT) build $(RELEASE_FLAGS) --product grepvine-bench-library)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" CORPUS="$(CORPUS)" bench/run.sh "$(CHOSEN)" $(BENCH_FLAGS)
 
 grep-parity: ## check 200 patterns and 60 flags against ripgrep on the corpus

@@ -21,7 +21,7 @@ import time
 
 REPORT = "docs/internals/release-report.md"
 WORK = pathlib.Path(".build/release-check")
-SEED_PARTS, SEEDS_PER_PART = 5, 1000
+SEED_PARTS, SEEDS_PER_PART, SCHEDULES = 5, 1000, 50_000
 PASSED = "passed"
 # These would select fewer tests, smaller sizes or older builds.
 IGNORED_VARIABLES = """MAKEFLAGS MAKELEVEL ONLY MARK PYTEST_FLAGS PYTEST_ADDOPTS FUZZ_TARGETS
@@ -64,6 +64,10 @@ def all_parts():
         parts[f"seeds-{index + 1}"] = Part(
             f'echo "seeds {seeds}" && "$PRODUCTS/grepvine-sim" --seeds {seeds}',
             r"^seeds \S+$|(?<=; )\d+ failed$", is_detached=True)
+    seeds = f"{base + 1}..{base + SCHEDULES}"
+    parts["schedules"] = Part(
+        f'echo "seeds {seeds}" && "$PRODUCTS/grepvine-sim" explore --seeds {seeds}',
+        r"^seeds \S+$|(?<=; )\d+ failed$", is_detached=True)
     for name in marked_system_tests():
         command = (
             f"make --old-file=release system-test ONLY={name} MARK='slow or root or browser'"
@@ -71,9 +75,10 @@ def all_parts():
         if name == "upgrade":
             command += ' OLD="${OLD:?must name the binary of the previous release}"'
         parts[f"system-{name}"] = Part(command, pytest_total)
-    parts["soak"] = Part(
-        'GREPVINE_BINARY="$PRODUCTS/bin/grepvine" bench/run.sh soak', r"^\d+ of \d+ goals missed",
-        is_detached=True)
+    for name in "cache", "store":
+        parts[f"soak-{name}"] = Part(
+            f'GREPVINE_BINARY="$PRODUCTS/bin/grepvine" bench/run.sh soak {name}',
+            r"^\d+ of \d+ goals missed", is_detached=True)
     return parts
 
 
@@ -87,7 +92,7 @@ def locked(path):
 
 
 def build_products(commit):
-    """Returns a directory with the packages, the unpacked archive and the simulator of a commit.
+    """Returns a directory with the packages, the unpacked archive and the test tools of a commit.
 
     They are copies, so that a long part can continue while a later commit is built.
     """
@@ -109,6 +114,7 @@ def copy_products(destination):
     shutil.copy(".build/release/grepvine-sim", partial)
     [archive] = partial.glob("dist/*.tar.gz")
     subprocess.run(["tar", "-xzf", archive, "--strip-components=1", "-C", partial], check=True)
+    shutil.copy(".build/release/grepvine-bench-library", partial / "bin")
     partial.rename(destination)
 
 
@@ -153,6 +159,11 @@ def parse_report(text):
     return {name: Result(*rest) for name, *rest in rows} if text.startswith(heading()) else {}
 
 
+def notes(text):
+    """Returns the sections after the table, which people write, if they are of this version."""
+    return "".join(text.partition("\n## ")[1:]) if text.startswith(heading()) else ""
+
+
 def format_report(results, names):
     def listing(selected):
         return ", ".join(f"`{name}`" for name in selected) or "none"
@@ -177,9 +188,9 @@ under [What was never tried](../reference/untested.md).
 def update_report(path, names, new_results):
     """Adds results to the report, and returns all of its results."""
     with locked(path) as file:
-        results = parse_report(file.read()) | new_results
+        results = parse_report(old := file.read()) | new_results
         if new_results:
-            text = format_report(results, names)
+            text = format_report(results, names) + notes(old)
             file.truncate(0)
             file.write(text)
         return results

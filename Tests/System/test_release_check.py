@@ -38,6 +38,7 @@ def repository(working_directory, tmp_path):
 def test_a_passed_part_runs_again_only_after_a_change_other_than_the_report():
     first = commit()
     assert check("model") == (0, ["model"])
+    REPORT.write_text(REPORT.read_text() + (notes := "\n## Exceptions\n\nNone.\n"))
     second = commit()
     assert check("model", "fuzz") == (0, ["fuzz"])
     assert f"| `model` | {first} | passed |" in REPORT.read_text()
@@ -45,6 +46,7 @@ def test_a_passed_part_runs_again_only_after_a_change_other_than_the_report():
     assert check("mod*") == (0, ["model"])
     assert f"| `model` | {third} | passed |" in REPORT.read_text()
     assert f"| `fuzz` | {second} | passed |" in REPORT.read_text()
+    assert REPORT.read_text().endswith(" |\n" + notes)
 
 
 @pytest.mark.parametrize("output", [SUMMARIES + "model fails\n", "2 targets\n"])

@@ -1,7 +1,7 @@
 import GrepvineClient
 
-/// The measurements of `bench/library.py` that need a Swift program. It uses only the public API,
-/// and prints one line for each figure: a name and a time in nanoseconds.
+/// The parts of `bench/library.py` and `bench/soak.py` that need a Swift program. It uses only the
+/// public API. A measurement prints one line for each figure: a name and a time in nanoseconds.
 @main
 enum LibraryBench {
     /// An invalid argument, or a result that would make a measurement meaningless.
@@ -16,6 +16,7 @@ enum LibraryBench {
 
     static func main() async throws {
         let arguments = CommandLine.arguments.dropFirst()
+        if arguments.first == "soak" { return try await SoakApplication.run() }
         let seeds = try arguments.dropFirst().map { port in
             guard let port = UInt16(port) else { throw Failure("\(port) is not a port") }
             return GrepvineAddress(host: "127.0.0.1", port: port)
@@ -24,7 +25,7 @@ enum LibraryBench {
         case "hit": try await NearCacheBench(seeds: seeds).measureHits()
         case "invalidation": try await NearCacheBench(seeds: seeds).measureInvalidations()
         case "embedded": try await EmbeddedNodeBench.measure()
-        default: throw Failure("expected `hit PORT…`, `invalidation PORT…` or `embedded`")
+        default: throw Failure("expected `hit PORT…`, `invalidation PORT…`, `embedded` or `soak`")
         }
     }
 

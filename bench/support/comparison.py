@@ -71,11 +71,11 @@ def on_server_core(count=1):
 
 
 def enter_network_namespace():
-    """Restarts this program in a network namespace that has only a loopback device."""
+    """Restarts this program with its own mounts, and a network that has only a loopback device."""
     if "IN_BENCH_NAMESPACE" not in os.environ:
         os.environ["IN_BENCH_NAMESPACE"] = "1"
         user = ["--map-root-user"] if os.geteuid() else []
-        os.execvp("unshare", ["unshare", "--net", *user, sys.executable, *sys.argv])
+        os.execvp("unshare", ["unshare", "--net", "--mount", *user, sys.executable, *sys.argv])
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     require("ip", "link", "set", "lo", "up")
 

@@ -23,36 +23,54 @@ TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 MTU = 65535
 
 
-def relay(device, delay):
-    """Returns each packet after the delay. TCP's windows bound the number that are held."""
+def relay(devices, delay, route):
+    """Forwards each packet after the delay. TCP's windows bound the number that are held."""
     held = collections.deque()
     while True:
         timeout = max(0, held[0][0] - time.monotonic()) if held else None
-        if select.select([device], [], [], timeout)[0]:
-            packet = os.read(device, MTU)
-            if packet[0] >> 4 == 4:
-                mirrored = packet[:12] + packet[16:20] + packet[12:16] + packet[20:]
-                held.append((time.monotonic() + delay, mirrored))
+        for device in select.select(devices, [], [], timeout)[0]:
+            packet = os.read(device.fileno(), MTU)
+            if packet[0] >> 4 == 4 and (delivery := route(packet)):
+                held.append((time.monotonic() + delay, delivery))
         while held and held[0][0] <= time.monotonic():
-            os.write(device, held.popleft()[1])
+            device, packet = held.popleft()[1]
+            os.write(device.fileno(), packet)
+
+
+@contextlib.contextmanager
+def relaying(devices, delay, route):
+    """Runs a relay process. `route` returns a device and the packet for it, or None to drop it."""
+    process = multiprocessing.get_context("fork").Process(
+        target=relay, args=(devices, delay, route), daemon=True)
+    process.start()
+    try:
+        yield
+    finally:
+        process.kill()
+        process.join()
+
+
+def ip(command):
+    subprocess.run(["ip", *command.split()], check=True, timeout=10)
+
+
+def open_device(mtu=MTU):
+    """Creates the TUN device of the current network namespace, and returns its file."""
+    device = open("/dev/net/tun", "r+b", buffering=0)
+    fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", DEVICE.encode(), IFF_TUN | IFF_NO_PI))
+    ip(f"link set {DEVICE} mtu {mtu} txqueuelen 10000 up")
+    return device
 
 
 @contextlib.contextmanager
 def delayed_link(delay):
     """Provides the link, with a delay in seconds. Use it in a private network namespace."""
-    with open("/dev/net/tun", "r+b", buffering=0) as device:
-        fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", DEVICE.encode(), IFF_TUN | IFF_NO_PI))
-        for command in (f"address add {LOCAL}/24 dev {DEVICE}",
-                        f"link set {DEVICE} mtu {MTU} txqueuelen 10000 up"):
-            subprocess.run(["ip", *command.split()], check=True, timeout=10)
-        process = multiprocessing.get_context("fork").Process(
-            target=relay, args=(device.fileno(), delay), daemon=True)
-        process.start()
-        try:
-            yield
-        finally:
-            process.kill()
-            process.join()
+    def mirror(packet):
+        return device, packet[:12] + packet[16:20] + packet[12:16] + packet[20:]
+
+    with open_device() as device, relaying([device], delay, mirror):
+        ip(f"address add {LOCAL}/24 dev {DEVICE}")
+        yield
 
 
 def one_way_delay():

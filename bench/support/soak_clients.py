@@ -1,6 +1,5 @@
-"""The clients of the soak test: workers that check every read, and a load that causes eviction."""
+"""The base of the soak test's clients, and workers that compare every read with a model."""
 
-import base64
 import collections
 import http.client
 import itertools
@@ -45,11 +44,17 @@ class Client(threading.Thread):
         self.random, self.connections = random.Random(0), {}
 
     def run(self):
+        self.guarded(self.repeat)
+
+    def repeat(self):
         due = time.monotonic()
+        while not self.stopping.wait(max(0, due - time.monotonic())):
+            due = max(due + 1 / self.rate, time.monotonic() - 1)
+            self.step()
+
+    def guarded(self, body):
         try:
-            while not self.stopping.wait(max(0, due - time.monotonic())):
-                due = max(due + 1 / self.rate, time.monotonic() - 1)
-                self.step()
+            body()
         except Exception:
             self.violate(traceback.format_exc())
 
@@ -58,13 +63,15 @@ class Client(threading.Thread):
         print(self.violations[-1], file=sys.stderr)
 
     def live_node(self):
-        return self.random.choice([node for node in self.cluster.members if node.is_running()])
+        return self.random.choice(self.cluster.serving or self.cluster.members)
 
     def send(self, *commands):
         """Returns the reply to the last command, or a `ReplyError`."""
         process = (node := self.live_node()).process
         try:
             if self.connections.get(node, (None,))[0] is not process:
+                self.connections = {
+                    each: kept for each, kept in self.connections.items() if each.is_running()}
                 self.connections[node] = (process, self.cluster.connect(node))
             reply = self.connections[node][1].pipeline(commands)[-1]
         except CONNECTION_ERRORS:
@@ -190,30 +197,3 @@ class Worker(Client):
                 self.judge("grep", key, found.pop(key.name, None), started)
         for name in found:
             self.violate(f"a grep found {name}, which was deleted long ago")
-
-
-class Ballast(Client):
-    """Ingests documents. `COUNT` of these run at once, so that slow replies do not limit the rate.
-
-    While `is_heavy`, they write 1.8 MB a second together, which compression reduces to 1.3 MB.
-    """
-
-    COUNT, LIFETIME = 6, 60
-    MESSAGE = "the request was served from the cache; " * 40
-
-    def __init__(self, number, cluster):
-        super().__init__(cluster, rate=0.55 + number / 50)
-        self.is_heavy, self.random = False, random.Random(number)
-
-    def document(self):
-        noise = base64.b64encode(self.random.randbytes(3000)).decode()
-        return json.dumps({"message": self.MESSAGE, "body": noise}) + "\n"
-
-    def step(self):
-        body = "".join(self.document() for _ in range(90 if self.is_heavy else 2))
-        target = f"/v1/ingest?prefix=ballast/&ttl={self.LIFETIME}s"
-        try:
-            with self.cluster.request(self.live_node(), target, body.encode()) as response:
-                self.counts["ingested documents"] += json.load(response)["stored"]
-        except (*CONNECTION_ERRORS, ValueError):
-            self.counts["failed ingests"] += 1

@@ -8,46 +8,69 @@ import json
 import ssl
 import threading
 
-from harness import BINARY, HOST, TIMEOUT, Cluster, Connection, Failure, encode, require, run
+from harness import BINARY, Connection, Failure, encode, require, run, wait_until
+
+from .zones import ADDRESSES, CLIENT_ADDRESS, SEED_NAME, ZonedCluster
+
+# The name of the machines that are ready, as of a service in Kubernetes.
+SERVICE_NAME = "cache.test"
+# Seconds after which a client gives up on a machine that has gone silent.
+TIMEOUT = 10
 
 
-class SecureCluster(Cluster):
-    """The harness presents the administrator's certificate, and clients a token of their role."""
+class SecureCluster(ZonedCluster):
+    """The harness presents the administrator's certificate, and clients a token of their role.
 
-    def __init__(self, *flags, **options):
-        super().__init__(*flags, **options)
+    `serving` has the machines that a load balancer would use.
+    """
+
+    def __init__(self, zones, *flags, **options):
+        super().__init__(zones, *flags, **options)
         self.certs = self.options["tls_dir"] = self.directory / "certs"
-        require(BINARY, "certs", "create", self.certs)
+        require(BINARY, "certs", "create", self.certs, "--hosts", ",".join(
+            [SEED_NAME, SERVICE_NAME, *(each for zone in ADDRESSES.values() for each in zone)]))
         self.tls, self.tokens = ssl.create_default_context(cafile=self.certs / "ca.pem"), {}
         # A reply that a kill has cut short must be an error, and not a shorter value.
         self.tls.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
+        self.serving = []
 
-    def create(self, count):
-        nodes = super().create(count)
+    def create(self, count, *flags, **options):
+        nodes = super().create(count, *flags, **options)
         for node in nodes:
             node.tls.load_cert_chain(self.certs / "admin.pem", self.certs / "admin-key.pem")
         return nodes
+
+    def serve(self, *nodes):
+        """Waits until machines are ready, and sends clients to them."""
+        for node in nodes:
+            wait_until(f"{node} is ready", node.is_ready, self.timeout, pause=0.25)
+        self.serving = [each for each in self.members if each in nodes or each in self.serving]
+        self.zones.publish(SERVICE_NAME, self.serving)
+
+    def drain(self, *nodes):
+        """Sends no new clients to machines."""
+        self.serving = [each for each in self.serving if each not in nodes]
+        self.zones.publish(SERVICE_NAME, self.serving)
 
     def create_tokens(self):
         self.tokens = {role: self.members[0].create_token(role) for role in ("read", "write")}
 
     def connect(self, node, role="write"):
         """Returns a Redis connection, which has logged in unless `role` is None."""
-        connection = Connection(node.resp)
+        connection = Connection(node.resp, node.ip, TIMEOUT)
         connection.socket = self.tls.wrap_socket(
-            connection.socket, server_hostname=HOST, suppress_ragged_eofs=False)
+            connection.socket, server_hostname=node.ip, suppress_ragged_eofs=False)
         connection.reader = connection.socket.makefile("rb")
         if role:
             connection.call("AUTH", self.tokens[role])
         return connection
 
     @contextlib.contextmanager
-    def request(self, node, target, body=None):
-        """Yields the unread response to a GET, or to a POST of `body`. Its status must be 200."""
-        method, role = ("POST", "write") if body else ("GET", "read")
-        client = http.client.HTTPSConnection(HOST, node.http, timeout=TIMEOUT, context=self.tls)
+    def request(self, node, target):
+        """Yields the unread response to a GET. Its status must be 200."""
+        client = http.client.HTTPSConnection(node.ip, node.http, timeout=TIMEOUT, context=self.tls)
         with contextlib.closing(client):
-            client.request(method, target, body, {"Authorization": f"Bearer {self.tokens[role]}"})
+            client.request("GET", target, None, {"Authorization": f"Bearer {self.tokens['read']}"})
             with client.getresponse() as response:
                 if response.status != 200:
                     raise Failure(f"{node} returned {response.status}: {response.read(1000)}")
@@ -57,7 +80,7 @@ class SecureCluster(Cluster):
         """Tries plaintext on the three ports, and TLS without a token. Counts the refusals."""
         count = "TLS" in run(BINARY, "get", "key", "--server", node.address)[1]
         for port, request in (node.resp, encode("PING")), (node.http, b"GET / HTTP/1.1\r\n\r\n"):
-            with Connection(port) as plain:
+            with Connection(port, node.ip) as plain:
                 plain.socket.sendall(request)
                 count += b"requires TLS" in plain.socket.recv(4096)
         with self.connect(node, role=None) as anonymous:
@@ -68,8 +91,8 @@ class Collector(http.server.ThreadingHTTPServer):
     """An OTLP receiver that counts spans. While `is_down`, it hangs up without a response."""
 
     def __init__(self):
-        super().__init__((HOST, 0), Export)
-        self.url, self.is_down = f"http://{HOST}:{self.server_port}", False
+        super().__init__((CLIENT_ADDRESS, 0), Export)
+        self.url, self.is_down = f"http://{CLIENT_ADDRESS}:{self.server_port}", False
         self.counts = collections.Counter()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 

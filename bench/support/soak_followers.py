@@ -34,15 +34,16 @@ class EventWriter(Client):
 class Follower(Client):
     """Reads a stream over HTTP, and resumes it from its cursor at any node when it breaks.
 
-    `evictions` and `moves` are the windows in which keys may be evicted and partitions may move.
+    `evictions`, `moves` and `outages` are the windows in which keys may be evicted, partitions may
+    move, and all journals of a partition may be lost.
     """
 
     # A stream that has caught up must have the events from this many seconds before it opened.
     MARGIN = 10
 
-    def __init__(self, cluster, evictions, moves):
+    def __init__(self, cluster, evictions, moves, outages):
         super().__init__(cluster, rate=1)
-        self.evictions, self.moves = evictions, moves
+        self.evictions, self.moves, self.outages = evictions, moves, outages
         self.expected, self.received = collections.deque(), set()
         self.cursor, self.destination, self.is_broken = None, None, False
         # When the last move was requested, the last stream to catch up opened, and a gap arrived.
@@ -56,7 +57,7 @@ class Follower(Client):
 
     def step(self):
         opened, node = time.time(), self.destination
-        if not (node and node.is_running()):
+        if node not in self.cluster.serving:
             node = self.live_node()
         start = f"cursor={self.cursor}" if self.cursor else "existing=false"
         try:
@@ -86,10 +87,11 @@ class Follower(Client):
             self.received.add((key, "evicted" if (kind, value) == ("set", None) else kind))
 
     def judge_gap(self, record):
-        """Followers catch up before each kill, so no journal may be lost or trimmed unread."""
+        """Followers catch up before each change, so no journal may be trimmed unread."""
         self.gap_at = time.time()
         self.counts[f"{self.label} gaps"] += 1
-        if record["reason"] != "unsearched" or not self.moves.possible_since(self.complete_at):
+        cause = {"unsearched": self.moves, "lost": self.outages}.get(record["reason"])
+        if not (cause and cause.possible_since(self.complete_at)):
             self.violate(f"the {self.label} has a gap without a cause: {record}")
 
     def audit(self, opened):

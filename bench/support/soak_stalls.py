@@ -21,8 +21,11 @@ def subscriber(cluster, node):
         yield
 
 
+@contextlib.contextmanager
 def follower(cluster, node):
-    return cluster.request(node, "/v1/changes?values&prefix=ballast/")
+    with cluster.request(node, "/v1/changes?values&prefix=stall/"), cluster.connect(node) as writer:
+        writer.pipeline([("SET", f"stall/{n}", PAYLOAD, "EX", 20) for n in range(60)])
+        yield
 
 
 STALLS = pipeline, subscriber, follower

@@ -22,9 +22,9 @@ class Valkey(ProcessGroup):
         wait_until(f"{name} listens", lambda: "Ready to accept" in server.log(), 30)
         return server
 
-    def add_replicated(self):
-        """Starts a primary with two asynchronous replicas."""
-        primary = self.add("--repl-diskless-sync-delay", 0)
+    def add_replicated(self, *flags):
+        """Starts a primary with `flags`, and two asynchronous replicas."""
+        primary = self.add("--repl-diskless-sync-delay", 0, *flags)
         for _ in range(2):
             self.add("--replicaof", HOST, primary.resp)
         # The stream to a replica begins only after its first acknowledgement.

@@ -24,9 +24,9 @@ class Node(Process):
     """
 
     def __init__(self, name, directory, *flags, binary=BINARY, cores=1, persistent=False,
-                 tls_dir=None, host=HOST, **options):
+                 tls_dir=None, host=HOST, ports=None, **options):
         self.binary, self.cores = binary, cores
-        self.rpc, self.resp, self.http = (free_port(cores) for _ in range(3))
+        self.rpc, self.resp, self.http = ports or (free_port(cores) for _ in range(3))
         self.address = f"{host}:{self.rpc}"
         self.url = f"{'https' if tls_dir else 'http'}://{HOST}:{self.http}"
         self.tls_flags = ["--tls-dir", os.path.abspath(tls_dir)] if tls_dir else []

@@ -17,8 +17,8 @@ def encode(*arguments):
 class Connection:
     """A blocking connection, and a context manager that closes it."""
 
-    def __init__(self, port, host=HOST):
-        self.socket = socket.create_connection((host, port), timeout=TIMEOUT)
+    def __init__(self, port, host=HOST, timeout=TIMEOUT):
+        self.socket = socket.create_connection((host, port), timeout=timeout)
         self.reader = self.socket.makefile("rb")
 
     def __enter__(self):
