@@ -36,7 +36,7 @@ def answer(number, key, document=None):
         elif page := cache.get(key):
             text = json.dumps(vars(page), ensure_ascii=False, separators=(",", ":"))
     except RedisError as error:
-        outcome, text = "error", repr(error)
+        outcome, text = "error", f"{type(error).__name__}: {error}"
     reply = f"{number}\t{time.monotonic() - start}\t{outcome}\t{text}\n".encode()
     with OUTPUT_LOCK:
         OUTPUT.write(reply)
