@@ -36,14 +36,8 @@ def records(text):
     return [json.loads(line) for line in text.splitlines()]
 
 
-def page(node, target):
-    """Returns the keys and the cursor of a page of `/v1/grep` or `/v1/keys`."""
-    *hits, last = records(node.get(target))
-    return [hit["key"] for hit in last.get("keys", hits)], last["cursor"]
-
-
 def names(node):
-    """Returns the names on which users rely, such as `flag serve --port`."""
+    """Returns the names that a user can write, such as `flag serve --port`."""
     return {*_command_names(), *_metric_names(node), *_http_names(node), *_json_names(node)}
 
 

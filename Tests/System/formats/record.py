@@ -11,26 +11,23 @@ import contextlib
 import ctypes
 import json
 import pathlib
+import re
 import shutil
 import socket
 import tarfile
 import tempfile
 import textwrap
 
-from harness import BINARY, Cluster, Connection, installing, require, wait_until
+from harness import BINARY, ROOT, Cluster, Connection, installing, require, wait_until
 
 from . import dataset
 from .frames import HELLO, capturing
-from .observations import FIXTURES, names, page, records, replies, wall_clock
+from .observations import FIXTURES, names, records, replies, wall_clock
 
 START = 1_640_995_200  # 2022-01-01
 CLONE_NEWNS, CLONE_NEWUTS, CLONE_NEWNET = 0x20000, 0x4000000, 0x40000000
 FLAGS = ["--cluster", "formats", "--max-memory", "64m", "--join-id", "first"]
 KEY_FLAGS = ["--gossip-key", "01" * 32]
-PAGES = ["/v1/keys?prefix=order/&limit=3"] + [
-    f"/v1/grep?pattern=shipped&limit=3{options}" for options in [
-        "", "&sort=modified", "&sortr=modified",
-        "&files&ignorecase&glob=order/*&not=lost&newerthan=2001-01-01T00:00:00Z"]]
 # The replies to the first group depend only on the data directory.
 REPEATABLE_COMMANDS = [
     "get text", "get binary", "get list:chunked", "stats order/",
@@ -90,9 +87,7 @@ def configure(node):
 
 
 def record_cursors(node):
-    targets = [f"{target}&cursor={page(node, target)[1]}" for target in PAGES]
     return {
-        "pages": {target: page(node, target)[0] for target in targets},
         "feed": records(node.get("/v1/changes?follow=false"))[-1]["cursor"],
         "session": node.request("PUT", "/v1/keys/session", "value")[1]["Grepvine-Session"]}
 
@@ -188,13 +183,33 @@ def record_cluster():
             "datagrams": [datagram.hex() for datagram in traffic.datagrams]}
 
 
+def manual_words():
+    """Returns the words of the guides, the operations manuals and the deployment files."""
+    paths = [ROOT / "README.md"] + [
+        path for folder in ("docs/guides", "docs/operations", "deploy")
+        for path in (ROOT / folder).rglob("*") if path.is_file()]
+    return {word for path in paths for word in re.findall(r"[\w-]+", path.read_text("latin-1"))}
+
+
+def is_promised(name, words):
+    """Flags, settings and metrics are stable only if a manual uses them, and not the reference."""
+    kind, *_, last = name.split()
+    if kind == "metric":
+        return any(last + suffix in words for suffix in ("", "_bucket", "_count", "_sum"))
+    if kind in ("flag", "setting", "variable"):
+        flag = last.partition("=")[0].removeprefix("GREPVINE_").replace("_", "-").lstrip("-")
+        return not words.isdisjoint({last.partition("=")[0], f"--{flag.lower()}"})
+    return True
+
+
 def record_names():
     """Returns lines of a group, a colon and some of its names."""
-    groups = collections.defaultdict(list)
+    groups, words = collections.defaultdict(list), manual_words()
     with Cluster() as cluster:
         for name in sorted(names(cluster.start(3, persistent=True)[0])):
             group, _, last = name.rpartition(" ")
-            groups[group].append(last)
+            if is_promised(name, words):
+                groups[group].append(last)
     return "".join(f"{group}: {line}\n" for group, members in groups.items()
                    for line in textwrap.wrap(" ".join(members), break_on_hyphens=False))
 

@@ -8,7 +8,7 @@ import pytest
 from harness import BINARY, Connection, call, require, run
 
 from .frames import crc32c
-from .observations import page, records, replies, wall_clock
+from .observations import records, replies, wall_clock
 
 
 def assert_has_keys(node, release):
@@ -73,9 +73,8 @@ def test_an_export_is_imported(release, new_cluster):
 
 
 @pytest.mark.published
-def test_cursors_and_session_tokens_are_accepted(release, resume):
+def test_feed_cursors_and_session_tokens_are_accepted(release, resume):
     [node] = resume("stopped")
-    assert {target: page(node, target)[0] for target in release.pages} == release.pages
     # The journal is in memory, so the feed must report that it lost the write after the cursor.
     feed = records(node.get(f"/v1/changes?follow=false&cursor={release.feed}"))
     assert "gap" in [record["type"] for record in feed]

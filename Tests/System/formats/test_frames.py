@@ -92,6 +92,7 @@ def await_count(node, metric, count):
         value for name, value in node.metrics().items() if name.startswith(metric)), pause=0.01)
 
 
+@pytest.mark.latest
 def test_a_node_understands_recorded_peers(release, lone_member):
     count = 0
     with Connection(lone_member.resp) as subscriber:
@@ -111,6 +112,7 @@ def test_a_node_understands_recorded_peers(release, lone_member):
     assert any(b"replicated" in path.read_bytes() for path in lone_member.data.glob("*/*.records"))
 
 
+@pytest.mark.latest
 def test_a_node_understands_recorded_gossip(release, lone_member):
     with socket.socket(type=socket.SOCK_DGRAM) as sender:
         for count, datagram in enumerate(release.datagrams, 1):
