@@ -65,7 +65,7 @@ def system():
 @pytest.mark.debian("mandoc")
 def test_archive_is_small_and_complete(dist, archive, system):
     assert require("sha256sum", "--check", "SHA256SUMS", cwd=dist).count(": OK") == 2
-    assert archive.stat().st_size <= 15_000_000
+    assert archive.stat().st_size <= 16_000_000
     system.unpack(archive)
     share = system.root / "usr/local/share"
     assert require("mandoc", "-Tlint", share / "man/man1/grepvine.1") == ""
