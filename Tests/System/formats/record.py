@@ -183,23 +183,26 @@ def record_cluster():
             "datagrams": [datagram.hex() for datagram in traffic.datagrams]}
 
 
+def spelling(name):
+    """Returns the same text for a flag, its setting and its environment variable."""
+    return re.sub("[._]", "-", name.removeprefix("GREPVINE_").lower()).strip("-")
+
+
 def manual_words():
     """Returns the words of the guides, the operations manuals and the deployment files."""
     paths = [ROOT / "README.md"] + [
         path for folder in ("docs/guides", "docs/operations", "deploy")
         for path in (ROOT / folder).rglob("*") if path.is_file()]
-    return {word for path in paths for word in re.findall(r"[\w-]+", path.read_text("latin-1"))}
+    text = " ".join(path.read_text("latin-1") for path in paths)
+    return set(map(spelling, re.findall(r"[\w.-]+", text))) - {"enable-chaos"}
 
 
 def is_promised(name, words):
     """Flags, settings and metrics are stable only if a manual uses them, and not the reference."""
     kind, *_, last = name.split()
-    if kind == "metric":
-        return any(last + suffix in words for suffix in ("", "_bucket", "_count", "_sum"))
-    if kind in ("flag", "setting", "variable"):
-        flag = last.partition("=")[0].removeprefix("GREPVINE_").replace("_", "-").lstrip("-")
-        return not words.isdisjoint({last.partition("=")[0], f"--{flag.lower()}"})
-    return True
+    suffixes = ["", "_bucket", "_count", "_sum"] if kind == "metric" else [""]
+    return kind not in ("flag", "setting", "variable", "metric") or any(
+        spelling(last.partition("=")[0] + suffix) in words for suffix in suffixes)
 
 
 def record_names():
