@@ -1,6 +1,8 @@
 import Glibc
+import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineJSON
+import GrepvineSearch
 
 /// Transcodes the first part. A document must be one line of valid JSON within the limit.
 enum SerializerTarget: FuzzTarget {
@@ -13,6 +15,18 @@ enum SerializerTarget: FuzzTarget {
         precondition(json.count <= limit && !json.contains(10), "not one line within the limit")
         precondition(String(validating: json, as: UTF8.self) != nil, "invalid UTF-8")
         requireJSON(json)
+        if binary.isEmpty { checkPrefilter(input, json) }
+    }
+
+    /// Requires that a value is not ruled out for a part of its own document.
+    private static func checkPrefilter(_ input: FuzzInput, _ json: [UInt8]) {
+        let part = json.dropFirst(Int(input.options) % json.count).prefix(16)
+        guard let text = String(validating: part, as: UTF8.self) else { return }
+        var query = GrepQuery(text)
+        query.options.isLiteral = true
+        guard var matcher = try? LineMatcher(query) else { return }
+        let isRuledOut = input[0].withUnsafeBytes { matcher.rulesOut(serialized: $0) }
+        precondition(!isRuledOut, "the prefilter hid a match")
     }
 
     static func requireJSON(_ json: [UInt8]) {

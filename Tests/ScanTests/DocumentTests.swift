@@ -216,7 +216,8 @@ struct DocumentTests {
     func serializedPrefilter() throws {
         let samples = try Self.samples()
         var ruledOut = 0
-        for word in Set(samples.flatMap { $0.json.split { !$0.isLetter } }) {
+        let words = samples.flatMap { $0.json.split { !$0.isLetter && !$0.isNumber } }
+        for word in Set(words + words.flatMap { $0.split(whereSeparator: \.isNumber) }) {
             var matcher = try LineMatcher(GrepQuery(String(word)))
             for (name, value, _) in samples
             where value.withUnsafeBytes({ matcher.rulesOut(serialized: $0) }) {
@@ -226,6 +227,19 @@ struct DocumentTests {
             }
         }
         #expect(ruledOut > 10 * samples.count)
+    }
+
+    @Test(
+        "a serialized value is ruled out if it lacks one word of the pattern, with its digits",
+        arguments: [
+            ("mary@example", true), ("example/zurich", true), ("customer18@example", true),
+            ("customer17@example", false), ("u001bcustomer", false), ("1bcustomer17", false),
+        ])
+    func rareWords(pattern: String, isRuledOut: Bool) throws {
+        let string = Array("\u{1b}customer17@example".utf8)
+        let pickle: [UInt8] = [0x80, 4, 0x8c, UInt8(string.count)] + string + [0x85, 0x2e]
+        var matcher = try LineMatcher(GrepQuery(pattern))
+        #expect(pickle.withUnsafeBytes { matcher.rulesOut(serialized: $0) } == isRuledOut)
     }
 
     @Test("a pattern finds the encoded strings of a serialized value")

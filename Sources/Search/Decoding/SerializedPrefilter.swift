@@ -2,43 +2,62 @@ import GrepvineDocuments
 
 /// A scanner that rules out a serialized value without transcoding it.
 ///
-/// Transcoding writes punctuation, numbers and dates, but copies the letters of strings. A word
-/// that every match contains must therefore be in the stored bytes, or in a stream or base64 there.
+/// Transcoding writes punctuation, numbers and dates, but copies the letters of strings, and the
+/// digits beside them. A word that every match contains must therefore be in the stored bytes, or
+/// in a stream or base64 there.
 struct SerializedPrefilter: Sendable {
-    private let words: Prefilter
+    /// Scanners for the first, the longest and the last word. One is not enough, because all values
+    /// may have it, such as the domain of a mail address.
+    private let scanners: [Prefilter]
 
     private static let letters = ByteSet(0x41...0x5a).union(ByteSet(0x61...0x7a))
-    private static let minWordLength = 3
+    private static let digits = ByteSet(0x30...0x39)
+    private static let minLetters = 3
 
     /// Returns nil if none of the required sequences has a suitable word.
     init?(_ choices: [ByteSequences]) {
-        let narrowed = choices.compactMap { $0.narrowed(to: Self.longestWord) }
-        guard let best = narrowed.min(by: { $0.frequency < $1.frequency }) else { return nil }
-        words = Prefilter(best)
+        let selectors: [([[ByteSet]]) -> [ByteSet]?] = [
+            \.first, { $0.max { $0.count < $1.count } }, \.last,
+        ]
+        var chosen: [ByteSequences] = []
+        for select in selectors {
+            let narrowed = choices.compactMap { $0.narrowed { select(Self.words(in: $0)) } }
+            guard let best = narrowed.min(by: { $0.frequency < $1.frequency }) else { return nil }
+            if !chosen.contains(where: { $0.sequences == best.sequences }) { chosen.append(best) }
+        }
+        scanners = chosen.map { Prefilter($0) }
     }
 
     /// Returns whether a value is readable, and has no match in any form.
     func rulesOut(_ value: UnsafeRawBufferPointer) -> Bool {
-        guard unsafe Serializer.hasVerbatimStrings(value), unsafe lacksWordsAndStreams(value) else {
-            return false
-        }
-        return unsafe Base64Run.allReadings(of: value) {
-            unsafe lacksWordsAndStreams($0)
-                && Base64Run.candidate(in: $0, from: 0, Base64Run.minWholeLength) == nil
+        guard unsafe Serializer.hasVerbatimStrings(value) else { return false }
+        return scanners.contains { words in
+            unsafe Self.lacksStreams(and: words, in: value)
+                && Base64Run.allReadings(of: value) {
+                    unsafe Self.lacksStreams(and: words, in: $0)
+                        && Base64Run.candidate(in: $0, from: 0, Base64Run.minWholeLength) == nil
+                }
         }
     }
 
-    private func lacksWordsAndStreams(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    private static func lacksStreams(and words: Prefilter, in bytes: UnsafeRawBufferPointer) -> Bool
+    {
         unsafe words.rulesOut(bytes, forms: .escaped)
             && StreamHeader.first(in: bytes, 0..<bytes.count) == nil
             && StreamHeader.lz4Block(in: bytes) == nil
     }
 
-    private static func longestWord(in sequence: [ByteSet]) -> [ByteSet]? {
-        // The first letter may be the end of a JSON escape.
-        sequence.split { $0.union(letters) != letters }.map { Array($0.dropFirst()) }
-            .filter { $0.count >= minWordLength && !mayBeGenerated($0) }
-            .max { $0.count < $1.count }
+    /// Returns the runs of letters and digits that can only have been copied from a string.
+    private static func words(in sequence: [ByteSet]) -> [[ByteSet]] {
+        func isLetter(_ set: ByteSet) -> Bool { set.union(letters) == letters }
+        return sequence.split { !isLetter($0) && $0.union(digits) != digits }.map { run in
+            // The start may be the end of a JSON escape, such as `\n` or `\u001b`.
+            let lastDigit = Array(run.prefix(4)).lastIndex { !isLetter($0) }
+            return Array(run.dropFirst(lastDigit.map { $0 + 2 } ?? 1))
+        }.filter { word in
+            word.split { !isLetter($0) }
+                .contains { $0.count >= minLetters && !mayBeGenerated(Array($0)) }
+        }
     }
 
     private static func mayBeGenerated(_ word: [ByteSet]) -> Bool {
