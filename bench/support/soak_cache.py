@@ -187,10 +187,11 @@ class CacheRun(Run):
                 axes.axvspan(start, start + seconds / 60, linewidth=0,
                              color="#f4c7c3" if event == "loss" else "#e4e4e4")
             hits.annotate(event.split("_")[0], (start, 1.01), xycoords=("data", "axes fraction"),
-                          fontsize=8)
-        hits.set(ylabel="hit ratio, %", ylim=(50, 100))
+                          fontsize=8, horizontalalignment="center")
+        hits.set(ylabel="hit ratio, %", ylim=(40, 90))
         hits.legend(loc="lower right", ncols=2)
         latency.set(ylabel="p99, ms", yscale="log")
+        latency.yaxis.set_major_formatter("{x:g}")
         members.set(ylabel="members", xlabel="minutes", xlim=(0, minutes[-1]))
         figure.savefig(path, dpi=100)
         print(f"the plot is {path}")

@@ -1,12 +1,12 @@
 """The Django site of the soak test, which caches pickled objects. See soak_applications.py."""
 
-import concurrent.futures
 import dataclasses
 import json
 import os
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from django.conf import settings
 from django.core.cache import cache
@@ -43,6 +43,8 @@ def answer(number, key, document=None):
         OUTPUT.flush()
 
 
-with concurrent.futures.ThreadPoolExecutor(8) as pool:
+# A view writes directly after its miss, so a write must not wait behind the reads of later views.
+with ThreadPoolExecutor(8) as readers, ThreadPoolExecutor(8) as writers:
     for line in sys.stdin.buffer:
-        pool.submit(answer, *line.decode().rstrip("\n").split("\t"))
+        fields = line.decode().rstrip("\n").split("\t")
+        (writers if len(fields) > 2 else readers).submit(answer, *fields)
