@@ -44,7 +44,8 @@ struct HTTPRoute: Sendable {
     var parameters: [OpenAPIParameter] = []
     /// The schema of the request body for each media type.
     var requestBody: [String: OpenAPISchema] = [:]
-    var isBodyRequired = false
+    /// False if the route also accepts an empty body.
+    var isBodyRequired = true
     /// The responses of the handler. Problems that the session can cause are added to them.
     let responses: [OpenAPIResponse]
     let handler: @Sendable (HTTPCall) throws(HTTPProblem) -> any HTTPHandler

@@ -17,7 +17,7 @@ extension HTTPRoute {
                 .header("MCP-Protocol-Version", .string, "The revision of the protocol."),
                 .header("Mcp-Method", .string, "The method in the body, from 2026-07-28 on."),
                 .header("Mcp-Name", .string, "The tool in the body, from 2026-07-28 on."),
-            ], requestBody: ["application/json": .object()], isBodyRequired: true,
+            ], requestBody: ["application/json": .object()],
             responses: [
                 .json(200, "A JSON-RPC response. A failed tool has isError set.", rpcMessage),
                 OpenAPIResponse(202, "The message needs no response."),

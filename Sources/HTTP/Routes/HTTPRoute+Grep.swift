@@ -18,7 +18,6 @@ extension HTTPRoute {
             summary: "Search the documents, with options in the body",
             permission: .operation(Operation(.grep)), body: .buffered(limit: 1 << 20),
             isReadOnly: true, checksQuery: false, requestBody: ["application/json": grepBody],
-            isBodyRequired: true,
             responses: grepResponses, handler: { _ in HTTPGrepHandler() }),
     ]
 

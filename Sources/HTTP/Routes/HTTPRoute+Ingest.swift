@@ -9,7 +9,7 @@ extension HTTPRoute {
             permission: .operation(Operation(.set)), body: .streamed(limit: .max),
             badRequestStatus: 422, waitsForCapacity: true, parameters: ingestParameters,
             requestBody: ["application/json": .any, "application/x-ndjson": .binary],
-            responses: ingestResponses,
+            isBodyRequired: false, responses: ingestResponses,
             handler: { (call) throws(HTTPProblem) in try HTTPIngestHandler(call) })
     ]
 

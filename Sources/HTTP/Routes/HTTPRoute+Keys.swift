@@ -65,7 +65,7 @@ extension HTTPRoute {
         parameters: KeySchemas.common + [
             .query("ttl", KeySchemas.lifetime, "The lifetime, such as 90s or 7d; never; or keep."),
             .header("Grepvine-TTL", KeySchemas.lifetime, "The lifetime, unless the query has one."),
-        ], requestBody: KeySchemas.value,
+        ], requestBody: KeySchemas.value, isBodyRequired: false,
         responses: [
             OpenAPIResponse(
                 201, "A conditional write created the key.", headers: KeySchemas.writeHeaders),
