@@ -170,10 +170,8 @@ extension Simulator {
         checkUnreadableValues(summary.unreadableValues, of: name)
         let pattern = Array(grep.query.pattern.utf8)
         let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
-        for key in workload.keys {
+        for key in workload.keys where !mayBeGoneSinceFinalRead(key) {
             let entry = finalEntries[key] ?? nil
-            // Skip values with an expiry, which may expire between the read and the grep.
-            if entry?.expiry != nil { continue }
             let lines = EncodedValues.text(of: entry?.value ?? []).split(separator: 10).count {
                 Self.holds($0, pattern)
             }
@@ -187,11 +185,20 @@ extension Simulator {
         }
     }
 
-    /// Checks that a final grep counted each unreadable value once, unless it may have expired.
+    /// Whether the value of a final read has an expiry, or an owner has evicted it since. A full
+    /// node also evicts without clients, when it writes the tombstones of expired values.
+    private func mayBeGoneSinceFinalRead(_ key: Key) -> Bool {
+        guard let entry = finalEntries[key] ?? nil else { return false }
+        guard entry.expiry == nil else { return true }
+        guard checker.allowsEviction, !checker.evictsOnlyExpiring else { return false }
+        let owners = machinesInService[0].process?.node.topology?.owners(of: Partition(of: key))
+        return owners?.contains { machine(of: $0)?.process?.node.store.find(key) == nil } ?? false
+    }
+
+    /// Checks that a final grep counted each unreadable value once, unless it may be gone.
     private func checkUnreadableValues(_ counted: Int, of name: String) {
-        let entries: [Entry] = finalEntries.values.compactMap { $0 }
-        let unreadable = entries.filter { EncodedValues.isUnreadable($0.value) }
-        let lasting = unreadable.count { $0.expiry == nil }
+        let unreadable = finalEntries.filter { EncodedValues.isUnreadable($1?.value ?? []) }.keys
+        let lasting = unreadable.count { !mayBeGoneSinceFinalRead($0) }
         if counted > 0 { count("final grep with unreadable values") }
         guard counted < lasting || counted > unreadable.count else { return }
         violations.append("\(name) counted \(counted) of \(unreadable.count) unreadable values")
