@@ -222,6 +222,23 @@ struct ImportExportTests {
         #expect(await other.run("export").output == directory.read("export"))
     }
 
+    @Test("a large hash or set is exported alike, in whichever order it was filled")
+    func largeTables() async throws {
+        let other = try SingleNodeFixture()
+        let names = [""] + (1...3000).map { "member \($0) of a collection with several chunks" }
+        for (target, names) in [(node, names), (other, names.reversed())] {
+            try await withClient(target.clientConfiguration) { client in
+                _ = try await client.execute(GrepvineCommand(["SADD", "set"] + names))
+                let fields = names.flatMap { [$0, $0] }
+                _ = try await client.execute(GrepvineCommand(["HSET", "hash"] + fields))
+            }
+        }
+        let exported = await node.run("export").output
+        #expect(await other.run("export").output == exported)
+        #expect(exported.contains(#""type":"set","value":"\nmember 1 of"#))
+        #expect(exported.split(separator: "member").count == 3 * 3000 + 1)
+    }
+
     @Test("an incomplete or failed export keeps the old file and does not exit with 0")
     func incomplete() async throws {
         _ = await node.run("set", "a", "{\n\"n\":1}")

@@ -98,7 +98,7 @@ private struct ExportRun {
         case .success(let entry):
             ExportRecord(
                 key: key.bytes, contentType: entry.contentType, expiry: entry.expiry,
-                value: entry.value
+                value: entry.exportedValue
             ).appendLine(to: &line)
         }
         output.write(bytes: line)
@@ -112,6 +112,17 @@ private struct ExportRun {
 }
 
 extension Entry {
+    /// The value, with the elements of a large hash or set sorted. Their stored order depends on
+    /// how the collection grew, so the exports of equal data would otherwise differ.
+    fileprivate var exportedValue: [UInt8] {
+        guard contentType == .hash || contentType == .set, value.count > RestoreWriter.maxPlainSize
+        else { return value }
+        let lines = value.dropLast(value.last == .lineFeed ? 1 : 0)
+            .split(separator: .lineFeed, omittingEmptySubsequences: false)
+            .sorted { $0.lexicographicallyPrecedes($1) }
+        return Array(lines.joined(separator: [.lineFeed])) + [.lineFeed]
+    }
+
     /// The value as a line of NDJSON, or nil if it is not a JSON object.
     fileprivate var documentLine: [UInt8]? {
         guard !contentType.isCollection else { return nil }
