@@ -87,6 +87,23 @@ struct RepairScenarioTests {
         #expect(scenario.simulator.checker.violations == [])
     }
 
+    @Test("owners that have filled up at different moments converge while they are full")
+    func fullOwners() throws {
+        let scenario = try KeyScenario(.scripted(nodes: 3)) { machine, configuration in
+            configuration.limits.maxMemory = (2048 + 40 * machine) << 10
+        }
+        for number in 0..<300 {
+            let value = Array("\(number)\n".utf8) + [UInt8](repeating: 46, count: 8000)
+            scenario.call(.set(value: value, expiry: nil), Key("{k}\(number)"), at: 2)
+            scenario.advance(20)
+        }
+        try #require((100..<300).contains(scenario.simulator.checker.succeeded))
+        scenario.advance(60_000)
+        #expect(scenario.node(0) { $0.store.room < -8000 } == true)
+        #expect(scenario.simulator.quiescenceBlocker() == nil)
+        #expect(scenario.simulator.checker.violations == [])
+    }
+
     @Test("concurrent reads that find a stale owner trigger only one read repair (R2)")
     func sharedRepair() throws {
         let scenario = try Self.scenario()

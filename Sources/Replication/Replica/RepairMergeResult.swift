@@ -44,6 +44,16 @@ extension LocalReplica {
             && markProvisional(Key(Array(record.key)), hash)
     }
 
+    /// Returns the admission of `size` bytes of records that anti-entropy has fetched.
+    ///
+    /// The owners fill up at different moments, so each can lack writes that the others accepted.
+    /// These may use the reserve if eviction cannot make room. They stop below the memory limit,
+    /// because an owner that is too small would otherwise exceed it for good.
+    func admission(ofRepairs size: Int) -> WriteAdmission {
+        guard let capacity = store.maxUsedBytes else { return .ordinary }
+        return size > store.room && store.room > -capacity / 16 ? .repair : .ordinary
+    }
+
     /// Merges concatenated records from another owner, whose purge horizons were `horizons` when it
     /// sent them. Returns nil at the first record that is malformed or belongs to an unexpected
     /// partition; the records before it remain merged.

@@ -1035,10 +1035,11 @@ extension AntiEntropy {
             fetch.partitions.elements.allSatisfy({ topology.isOwner(peer, of: $0) })
         else { return endFetch(id, &context, replica) }
         replica.adoptHorizon(message.horizons, &context)
+        let admission = replica.admission(ofRepairs: records.count)
         guard
             let merged = replica.mergeCopies(
-                records, from: message.horizons, accepts: { fetch.partitions.contains($0) },
-                &context)
+                records, from: message.horizons, admission: admission,
+                accepts: { fetch.partitions.contains($0) }, &context)
         else {
             context.metrics.invalidFrames += 1
             return endFetch(id, &context, replica)
