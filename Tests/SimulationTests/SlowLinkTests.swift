@@ -162,7 +162,7 @@ struct SlowLinkTests {
     @Test(
         "the simulator detects fixed deadlines, and a recovery that full memory stops",
         arguments: [
-            (.fixedDeadlines, "(A4)", 1), (.unreservedRecovery, "(R5)", 132),
+            (.fixedDeadlines, "(A4)", 1), (.unreservedRecovery, "(R5)", 57),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64
