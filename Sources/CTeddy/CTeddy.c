@@ -69,6 +69,19 @@ TARGET UNCHECKED INLINE vector test(const grepvine_teddy *teddy, const uint8_t *
         & (vector)LOOK_UP(teddy->nibbles[offset][1], bytes >> 4);
 }
 
+// Like `test`, but slower and exact for ASCII. Judging by its nibbles, almost every byte belongs to
+// a scattered class such as `\W`.
+TARGET UNCHECKED INLINE vector test_exactly(
+    const grepvine_teddy *teddy, const uint8_t *text, int offset) {
+    vector bytes = *(const vector *)(text + offset);
+    vector alive = test(teddy, text, offset) & (vector)(bytes >= 0x80);
+    for (uint8_t high = 0; high < 8; high++) {
+        const uint8_t *row = teddy->accepting + offset * 256 + high * 16;
+        alive |= (vector)LOOK_UP(row, bytes & 15) & (vector)(bytes >> 4 == high);
+    }
+    return alive;
+}
+
 TARGET UNCHECKED INLINE long find_with(
     int probes, const grepvine_teddy *teddy, const uint8_t *text, long count) {
     long readable = count + (-(uintptr_t)(text + count) & 4095);
@@ -82,8 +95,10 @@ TARGET UNCHECKED INLINE long find_with(
         uint32_t lanes = LANES(alive);
         if (__builtin_expect(lanes == 0, 1)) continue;
         // Runs of a class pass the probes in many places, which are cheaper to test together.
+        int is_dense = __builtin_popcount(lanes) > WIDTH * 3 / 4;
         for (int offset = 0; offset < teddy->length && (lanes & (lanes - 1)); offset++) {
-            alive &= test(teddy, text + at, offset);
+            const uint8_t *block = text + at;
+            alive &= is_dense ? test_exactly(teddy, block, offset) : test(teddy, block, offset);
             lanes = LANES(alive);
         }
         for (; lanes != 0; lanes &= lanes - 1) {

@@ -125,6 +125,23 @@ struct PrefilterTests {
         }
     }
 
+    @Test("runs of a scattered class are found, whichever byte they have", arguments: [2, 6, 40])
+    func scatteredClass(length: Int) throws {
+        // The nibbles of the members make up every byte.
+        let members = (0...255).map(UInt8.init).filter { ($0 / 16 + $0 % 16) % 3 == 0 }
+        let sequences = [[ByteSet](repeating: ByteSet(members), count: length), [ByteSet([0x41])]]
+        let prefilter = Prefilter(ByteSequences(sequences))
+        for byte in UInt8.min...UInt8.max {
+            var text = [UInt8](repeating: 0x2f, count: 160)
+            let start = Int(byte) % 70
+            text.replaceSubrange(start..<start + length, with: repeatElement(byte, count: length))
+            let expected = members.contains(byte) || byte == 0x41 ? start : nil
+            try Self.atPageEnd(text) { bytes in
+                #expect(prefilter.first(in: bytes, from: 0, to: bytes.count) == expected, "\(byte)")
+            }
+        }
+    }
+
     @Test("a scan probes the bytes that are rare in the sample")
     func probes() {
         let sets = #""QUEUE":"late""#.utf8.map { ByteSet([$0]) }
