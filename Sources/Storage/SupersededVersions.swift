@@ -5,21 +5,27 @@ package import GrepvineDistCore
 /// retried, a replica can report that it once stored that version, so the coordinator does not
 /// rewrite a value that clients may already have read and overwritten (rule W2).
 ///
-/// The history is a fixed-size, direct-mapped table. Each entry also keeps the highest timestamp
-/// displaced from it; for versions up to that timestamp the result is unknown.
+/// The history is a three-way set-associative table of fixed size. Each entry also keeps the
+/// highest timestamp displaced from it; for versions up to that timestamp the result is unknown.
+/// With one version per entry, a burst of a few hundred would already displace some of its own.
 struct SupersededVersions: ~Copyable {
     /// One table entry, initially all zeroes.
     private struct Entry {
-        var version: Version
+        /// The versions, newest first.
+        var versions: (Version, Version, Version)
         /// The highest timestamp of any version that a colliding version has pushed out of this
         /// table entry.
         var maxDisplaced: HybridTimestamp
+
+        func contains(_ version: Version) -> Bool {
+            versions.0 == version || versions.1 == version || versions.2 == version
+        }
     }
 
-    private static let count = 1 << 16
+    private static let count = 1 << 15
     /// The entry stride, chosen so that no entry spans two cache lines and the table fits one 2 MiB
     /// huge page.
-    private static let entryBytes = 32
+    private static let entryBytes = 64
 
     /// The table's memory, mapped on first use.
     private var memory: MemorySegment?
@@ -76,9 +82,10 @@ struct SupersededVersions: ~Copyable {
         for version in pending {
             let entry = allocatedEntry(of: version)
             let old = entry.pointee
-            guard old.version != version else { continue }
-            let maxDisplaced = max(old.maxDisplaced, old.version.clock)
-            entry.pointee = Entry(version: version, maxDisplaced: maxDisplaced)
+            guard !old.contains(version) else { continue }
+            entry.pointee = Entry(
+                versions: (version, old.versions.0, old.versions.1),
+                maxDisplaced: max(old.maxDisplaced, old.versions.2.clock))
         }
         pendingCount = 0
     }
@@ -93,7 +100,7 @@ struct SupersededVersions: ~Copyable {
         if pending[..<pendingCount].contains(version) { return true }
         var maxDisplaced = isFromThisBoot ? HybridTimestamp(rawValue: 0) : start
         if let entry = entry(of: version)?.pointee {
-            if entry.version == version { return true }
+            if entry.contains(version) { return true }
             maxDisplaced = max(maxDisplaced, entry.maxDisplaced)
         }
         return version.clock > maxDisplaced ? false : nil

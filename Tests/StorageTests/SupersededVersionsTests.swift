@@ -34,6 +34,16 @@ struct SupersededVersionsTests {
         #expect(store.wasStored(Self.version(20)) == false)
     }
 
+    @Test("the versions of a burst of fences do not displace each other (C6)")
+    func burst() {
+        var store = RecordStore(configuration: StoreConfiguration(seed: 5))
+        store.enableVersionHistory(after: HybridTimestamp(rawValue: 10))
+        var random = SeededGenerator(seed: 1)
+        let versions = (0..<2000).map { _ in Self.version(random.next()) }
+        for version in versions { store.recordSuperseded(version) }
+        #expect(versions.count { store.wasStored($0) != true } == 0)
+    }
+
     @Test("overwritten versions are remembered until the history overflows (W2)", .long)
     func remembered() {
         var store = RecordStore(configuration: StoreConfiguration(seed: 5))
