@@ -252,6 +252,24 @@ struct DocumentTests {
         }
     }
 
+    @Test("a length that looks like a backslash or like base64 hides no part of a run")
+    func ambiguousLengths() throws {
+        let text = "lovelace has written to us about the engine, and then babbage replied"
+        let run = ValueEncoding.base64.encode(Array(text.utf8))
+        try #require(run.count == 0x5c && run[0] == UInt8(ascii: "b"))
+        let mime = Array(run[..<76]) + [10] + Array(run[76...]) + Array("Li4u".utf8)
+        let values: [[UInt8]] = [
+            [0x80, 4, 0x43, 0x5c] + run + [0x85, 0x2e],
+            [0x80, 3] + Array("NqACa".utf8) + mime + [0x86, 0x2e],
+            [8, 1, 0x12, 0x5c] + run,  // Protocol Buffers
+        ]
+        for value in values {
+            for word in ["lovelace", "babbage"] {
+                #expect(try Self.hits(GrepQuery(word), Self.fixture(of: value)).count == 1)
+            }
+        }
+    }
+
     @Test("a path reads the values of the real serializers, plain and compressed")
     func realValues() throws {
         var query = GrepQuery("")

@@ -58,13 +58,22 @@ struct Base64Run {
     }
 
     /// Returns whether `test` accepts the content of every possible run, in all four alignments.
+    ///
+    /// The bytes are serialized, so those before a string may look like base64 or an escape. A run
+    /// that may have several lines gives false, because the length of its first line is unknown.
     static func allReadings(
         of bytes: UnsafeRawBufferPointer, satisfy test: (UnsafeRawBufferPointer) -> Bool
     ) -> Bool {
         var offset = 0
         while let range = unsafe candidate(in: bytes, from: offset, minInlineLength) {
-            let first = unsafe start(before: range.lowerBound, from: offset, in: bytes)
+            let first = unsafe min(
+                range.lowerBound, start(before: range.lowerBound, from: offset, in: bytes))
             offset = range.upperBound
+            if range.count >= 60, offset < bytes.count,
+                unsafe [10, 13, 0x5c].contains(bytes[offset])
+            {
+                return false
+            }
             for start in first..<first + 4 {
                 let (content, run) = unsafe Base64Run(start: start).decode(in: bytes)
                 guard unsafe content.withUnsafeBytes(test) else { return false }
@@ -137,12 +146,15 @@ struct Base64Run {
     }
 
     /// Extends a run backwards over escaped characters, and excludes the end of any other escape.
+    /// The letter of `\b` or `\f` stays: base64 of text can start with it, after the length 0x5c.
     private static func start(before index: Int, from lowest: Int, in bytes: UnsafeRawBufferPointer)
         -> Int
     {
         var start = index
         while start > lowest {
-            if let escape = unsafe escape(in: bytes, at: start - 1) {
+            if let escape = unsafe escape(in: bytes, at: start - 1),
+                escape.scalar != 8, escape.scalar != 12
+            {
                 guard digits[Int(min(escape.scalar, 255))] != invalid else { return escape.end }
             } else if unsafe digits[Int(bytes[start - 1])] == invalid {
                 break
