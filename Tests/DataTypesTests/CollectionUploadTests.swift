@@ -92,6 +92,18 @@ struct CollectionUploadTests {
         }
     }
 
+    @Test(
+        "a part rewrites at most one earlier chunk, whatever the order of the elements",
+        arguments: [ContentType.hash, .set])
+    func rewrittenChunks(_ type: ContentType) throws {
+        let text = (1...400).flatMap { "name \($0)\(type == .hash ? "\tv" : "")\n".utf8 }
+        let upload = CollectionUpload(StoredValue(text, type), to: "k", partSize: 700)
+        var store = Store()
+        #expect(store.send(upload.partCount, of: upload) != nil)
+        let written = store.chunks.values.reduce(0) { $0 + $1.count }
+        #expect(written <= text.count + upload.partCount * 2 * Store.context.chunkSize)
+    }
+
     @Test("an unfinished upload expires, and a part is refused after another change")
     func interrupted() throws {
         let upload = CollectionUpload(try Self.source("rpush"), to: "k", partSize: 500)

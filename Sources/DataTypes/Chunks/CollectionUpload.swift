@@ -32,7 +32,11 @@ package struct CollectionUpload: Sendable {
     package init(_ value: StoredValue, to key: Key, partSize: Int) {
         (type, expiry) = (value.contentType, value.expiry)
         let text = value.bytes
-        let slices = AtomicCommand.Context.allowsChunks(key) ? Self.split(text, to: partSize) : []
+        var slices = AtomicCommand.Context.allowsChunks(key) ? Self.split(text, to: partSize) : []
+        if slices.count > 1, type == .hash || type == .set {
+            // In any other order, each part would rewrite nearly every chunk.
+            slices = Self.split(ChunkIndex<NameHashSortKey>.sorted(text), to: partSize)
+        }
         parts = [(.replace, slices.first ?? text[...])]
         guard slices.count > 1 else { return }
         guard type == .sortedSet else {
