@@ -66,6 +66,12 @@ extension Client {
             bytes += page.bytes
             guard let next = page.next else {
                 (entry.value, entry.contentType) = (bytes, entry.contentType.unchunked)
+                // In an unchunked record, this expiry would belong only to the last field.
+                if entry.contentType == .hash, let hash = ExpiringHash(bytes),
+                    hash.lastFieldExpiry == entry.expiry
+                {
+                    entry.value = hash.text(keyExpiry: entry.expiry)
+                }
                 return entry
             }
             guard next > cursor || root == nil, next >= 0 else { throw Failure.unexpectedResponse }

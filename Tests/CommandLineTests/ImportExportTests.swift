@@ -239,6 +239,31 @@ struct ImportExportTests {
         #expect(exported.split(separator: "member").count == 3 * 3000 + 1)
     }
 
+    @Test(
+        "a hash whose fields all expire keeps its own expiry time, or its lack of one",
+        arguments: [10, 600, 1500], [nil, 4_000_000_000, 5_000_000_000] as [Int?])
+    func expiringFields(count: Int, expiry: Int?) async throws {
+        let names = (0..<count).reversed().map { "f\(1000 + $0)" }
+        let fields = names.flatMap { [$0, String(repeating: "v", count: 100)] }
+        let commands: [[String]] = [
+            ["HSET", "h"] + fields, ["HEXPIREAT", "h", "4000000000", "FIELDS", "\(count)"] + names,
+            expiry.map { ["EXPIREAT", "h", "\($0)"] } ?? ["PERSIST", "h"],
+        ]
+        let before = try await withClient(node.clientConfiguration) { client in
+            for words in commands { _ = try await client.execute(GrepvineCommand(words)) }
+            return try await client.execute(GrepvineCommand(["PEXPIRETIME", "h"]))
+        }
+        let path = RawArgument(directory.path + "/export")
+        #expect(await node.run("export", path).code == .success)
+        let other = try SingleNodeFixture()
+        #expect(await other.run("import", path).code == .success)
+        let after = try await withClient(other.clientConfiguration) { client in
+            try await client.execute(GrepvineCommand(["PEXPIRETIME", "h"]))
+        }
+        #expect(after == before)
+        #expect(await other.run("export").output == directory.read("export"))
+    }
+
     @Test("an incomplete or failed export keeps the old file and does not exit with 0")
     func incomplete() async throws {
         _ = await node.run("set", "a", "{\n\"n\":1}")

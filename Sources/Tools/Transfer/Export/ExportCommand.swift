@@ -1,4 +1,5 @@
 import GrepvineClient
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineJSON
@@ -96,9 +97,9 @@ private struct ExportRun {
             }
             line = document
         case .success(let entry):
+            let (value, expiry) = entry.exportedContents
             ExportRecord(
-                key: key.bytes, contentType: entry.contentType, expiry: entry.expiry,
-                value: entry.exportedValue
+                key: key.bytes, contentType: entry.contentType, expiry: expiry, value: value
             ).appendLine(to: &line)
         }
         output.write(bytes: line)
@@ -114,13 +115,16 @@ private struct ExportRun {
 extension Entry {
     /// The value, with the elements of a large hash or set sorted. Their stored order depends on
     /// how the collection grew, so the exports of equal data would otherwise differ.
-    fileprivate var exportedValue: [UInt8] {
+    fileprivate var exportedContents: (bytes: [UInt8], expiry: WallTime?) {
         guard contentType == .hash || contentType == .set, value.count > RestoreWriter.maxPlainSize
-        else { return value }
-        let lines = value.dropLast(value.last == .lineFeed ? 1 : 0)
+        else { return (value, expiry) }
+        // The last line of a hash's record may hold the key's expiry, which must stay at the end.
+        let stored = StoredValue(self)
+        let lines = stored.bytes.dropLast(value.last == .lineFeed ? 1 : 0)
             .split(separator: .lineFeed, omittingEmptySubsequences: false)
             .sorted { $0.lexicographicallyPrecedes($1) }
-        return Array(lines.joined(separator: [.lineFeed])) + [.lineFeed]
+        let text = Array(lines.joined(separator: [.lineFeed])) + [.lineFeed]
+        return StoredValue(text, contentType, expiry: stored.expiry).recordContents
     }
 
     /// The value as a line of NDJSON, or nil if it is not a JSON object.

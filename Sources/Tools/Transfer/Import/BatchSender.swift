@@ -112,7 +112,8 @@ final class BatchSender: @unchecked Sendable {
         if let reason = Key.validationError(key) {
             return rejection(IngestError.invalidKey, reason)
         }
-        var value = StoredValue(record.value, record.contentType, expiry: record.expiry)
+        var value = StoredValue(
+            recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
         if case .after(let lifetime) = template.expiration {
             value.expiry = SystemClock.now().wall + lifetime
         }
