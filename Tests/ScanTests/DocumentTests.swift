@@ -260,7 +260,7 @@ struct DocumentTests {
         let mime = Array(run[..<76]) + [10] + Array(run[76...]) + Array("Li4u".utf8)
         let values: [[UInt8]] = [
             [0x80, 4, 0x43, 0x5c] + run + [0x85, 0x2e],
-            [0x80, 3] + Array("NqACa".utf8) + mime + [0x86, 0x2e],
+            [0x80, 3] + Array("K0K0Ca".utf8) + mime + [0x87, 0x2e],
             [8, 1, 0x12, 0x5c] + run,  // Protocol Buffers
         ]
         for value in values {
