@@ -120,7 +120,7 @@ extension Simulator {
         checkSpans()
         stalledClients.checkClientMemory()
         checkSlowTransfer()
-        if plan.topologyScript?.isUnattended == true { checkWritableKeys() }
+        if plan.topologyScript?.isUnattended ?? plan.splitsCache { checkWritableKeys() }
         if plan.evictingMemory != nil, plan.bandwidth == nil, violations.isEmpty,
             let machine = machinesInService.randomElement(using: &random)
         {
@@ -134,6 +134,7 @@ extension Simulator {
     private func countKindOfRun() {
         if plan.machineCount == 1 { count("run on one node") }
         if plan.topologyScript != nil { count("run with topology changes") }
+        if plan.splitsCache { count("run with a split cache") }
         if plan.replicas == 5 { count("run with five replicas") }
         if plan.hasRedisClients { count("run with Redis clients") }
         if plan.flushesDatabases { count("run with FLUSHDB") }

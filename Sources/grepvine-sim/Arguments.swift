@@ -11,6 +11,7 @@ struct Arguments: Sendable {
     static let usage = """
         usage: grepvine-sim [--seed N | --seeds A..B] [--jobs N] [--planted-bug NAME] [--verbose]
                             [--topology-changes] [--followers] [--spans] [--power-failures]
+                            [--caches]
                grepvine-sim explore [--seeds A..B | --replay] [--jobs N] [--help]
                grepvine-sim membership EXPERIMENT [--nodes N,…] [--seeds A..B] [--jobs N]
                grepvine-sim reconcile [--entries N] [--differences N,…]
@@ -27,6 +28,8 @@ struct Arguments: Sendable {
     private(set) var requiresFollowers = false
     /// Whether to skip the seeds in which no power failure loses unsynced writes.
     private(set) var requiresPowerFailures = false
+    /// Whether to skip the seeds whose policy is not `s3fifo`.
+    private(set) var requiresCache = false
     private(set) var recordsSpans = false
     private(set) var isVerbose = false
     private(set) var isHelp = false
@@ -41,6 +44,7 @@ struct Arguments: Sendable {
             case "--topology-changes": requiresTopologyChanges = true
             case "--followers": requiresFollowers = true
             case "--power-failures": requiresPowerFailures = true
+            case "--caches": requiresCache = true
             case "--spans": recordsSpans = true
             case "--verbose", "-v": isVerbose = true
             case "--help", "-h": isHelp = true
@@ -55,6 +59,7 @@ struct Arguments: Sendable {
         return (plan.topologyScript != nil || !requiresTopologyChanges)
             && (plan.hasFollowers || !requiresFollowers)
             && (plan.losesUnsyncedWrites || !requiresPowerFailures)
+            && (plan.isCache || !requiresCache)
     }
 
     static func value(
@@ -121,6 +126,7 @@ struct Arguments: Sendable {
               --topology-changes  run only the seeds in which the topology changes
               --followers         run only the seeds in which clients follow changes
               --power-failures    run only the seeds that lose unsynced writes
+              --caches            run only the seeds with the policy s3fifo
               --spans             trace all requests, and check the spans
               --verbose           print the trace of every run
 

@@ -11,7 +11,8 @@ extension Simulator {
     /// each acknowledging owner must hold that version or a newer one, unless it has crashed since
     /// the call was invoked or the partition has moved away from it.
     func checkAcks(_ receipt: WriteReceipt, of key: Key, _ call: ClientCall, _ number: Int) {
-        guard receipt.version > .zero,
+        // The members of a split cache give up their records at any time.
+        guard receipt.version > .zero, !plan.splitsCache,
             let topology = machines[call.machine].process?.node.topology
         else { return }
         let partition = Partition(of: key)
@@ -80,6 +81,9 @@ extension Simulator {
         let members = machinesInService
         if topology.digest != members[0].process?.node.topology?.digest {
             return "has a different topology from \(members[0].name)"
+        }
+        if topology.plan != nil || topology.members.count != members.count {
+            return "has \(topology.members.count) members and \(topology.remainingMoves) moves left"
         }
         if node.replica.recoveringCount > 0 {
             return "is recovering \(node.replica.recoveringCount) partitions"

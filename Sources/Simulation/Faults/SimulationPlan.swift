@@ -103,6 +103,8 @@ package struct SimulationPlan: Sendable {
     package private(set) var flushesDatabases = false
     /// The changes of the topology that an operator makes, as in one run in three.
     package private(set) var topologyScript: TopologyScript?
+    /// Whether the run is that of a cache with a `ShiftingPartition`.
+    package private(set) var splitsCache = false
     /// Whether clients also grep at QUORUM, as in one run in two.
     package private(set) var hasQuorumGreps = false
     /// Whether most values are encoded, as in a fifth of the runs without a memory limit.
@@ -130,6 +132,8 @@ package struct SimulationPlan: Sendable {
     private(set) var hasSearchWorkers = false
     /// Whether a node restarts after the faults, while the memory is still full.
     package private(set) var restartsFullNode = false
+    /// Whether the policy is `s3fifo`.
+    package var isCache: Bool { evictingMemory != nil && !evictsOnlyExpiring }
     /// The small memory limit in bytes, of whichever kind.
     package var memoryLimit: Int? { evictingMemory ?? spillingMemory ?? fullMemory }
 
@@ -230,14 +234,27 @@ package struct SimulationPlan: Sendable {
     private mutating func addDisposableMembers(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 36 << 56)
         guard evictingMemory != nil, !evictsOnlyExpiring, !isPersistent, !hasLargeClockSkew,
-            bandwidth == nil, random.oneIn(2)
+            bandwidth == nil
         else { return }
+        guard random.oneIn(2) else { return addShiftingPartition(&random) }
         let script = TopologyScript(cacheFrom: &random)
         add(script, &random)
         (replicas, disks) = (3, disks.map { _ in false })
         guard script.scenario == .damagedCache else { return }
         // A third failure would take the council's majority.
         faultSchedules.removeAll { ![.lossy, .slow, .reset].contains($0.fault) }
+    }
+
+    /// Replaces the operator by a `ShiftingPartition`. The followers' checker is left out, because
+    /// it needs a single history of topologies.
+    private mutating func addShiftingPartition(_ random: inout SeededGenerator) {
+        guard !random.oneIn(4) else { return }
+        (splitsCache, topologyScript, hasFollowers, journalMemory) = (true, nil, false, nil)
+        (nodes, replicas, formsUnderFaults) = (random.pick([3, 4, 5, 5, 5, 5]), 3, false)
+        disks = Array(repeating: false, count: nodes)
+        skews = disks.map { _ in .milliseconds(Int64.random(in: -100...100, using: &random)) }
+        faultSchedules.removeAll { [.partition, .crash, .clock].contains($0.fault) }
+        (maxThinkTime, faultPhaseDuration) = (.milliseconds(120), .seconds(35))
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
@@ -433,6 +450,10 @@ package struct SimulationPlan: Sendable {
         }
         if topologyScript?.scenario == .damagedCache {
             configuration.rebalance.autoRemoveAfter = .after(TopologyScript.autoRemoveAfter)
+        }
+        if splitsCache {
+            configuration.seeds = addresses
+            configuration.rebalance.autoRemoveAfter = .after(ShiftingPartition.autoRemoveAfter)
         }
         if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
         if let fullMemory { configuration.limits.maxMemory = fullMemory }

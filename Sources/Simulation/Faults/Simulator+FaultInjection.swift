@@ -29,6 +29,7 @@ extension Simulator {
         for index in faults.indices {
             scheduleFault(index, within: faults[index].schedule.interval)
         }
+        if plan.splitsCache { queue.add(.shiftPartition, at: now + Self.second) }
         guard plan.isPersistent else { return }
         for _ in 0..<2 {
             let time = Int64.random(

@@ -191,6 +191,8 @@ enum SimulatedEvent {
     case fault(Int)
     /// A fault that has no schedule ends.
     case heal(FaultScheduleState.HealAction)
+    /// The sides of the `ShiftingPartition` change.
+    case shiftPartition
     /// The operator looks at the cluster and acts.
     case operate
     /// A machine's disk will fail its next sync.
@@ -218,7 +220,7 @@ enum SimulatedEvent {
         case .nearCache(let event): event.machine
         case .follower(let event): event.machine
         case .response, .client, .clientTimeout, .fault, .heal, .operate, .syncFailure, .blackout,
-            .powerOn, .stalledClients:
+            .powerOn, .stalledClients, .shiftPartition:
             nil
         }
     }

@@ -25,6 +25,7 @@ final class Simulator {
     var steps = 0
 
     var faults: [FaultScheduleState] = []
+    var shiftingPartition = ShiftingPartition()
     var areFaultsEnabled = true
     var faultCounts: [SimulationPlan.Fault: Int] = [:]
     var blackouts = 0
@@ -193,6 +194,7 @@ final class Simulator {
         case .syncFailure(let machine): machines[machine].wal?.failsNextSync = true
         case .fault(let index): toggleFault(index)
         case .heal(let action): if areFaultsEnabled { apply(action) }
+        case .shiftPartition: shiftPartition()
         case .operate: operate()
         case .blackout: blackout()
         case .powerOn(let machine): restartIfDown(machine)
@@ -536,6 +538,7 @@ extension Simulator {
         checker.recordCrash(machine.index)
         breakConnections(to: machine.index)
         failCalls(at: machine.index)
+        for session in process.redisSessions { abandon(session) }
         process.node.rejoin(through: addresses)
     }
 
