@@ -28,4 +28,16 @@ struct BenchTests {
         #expect(await node.run("keys", "-c").output == "0\n")
         #expect(await bench("--skip-load").code == .negative)
     }
+
+    @Test("a run leaves other keys alone, also under its prefix", .long, arguments: ["", "shop:"])
+    func otherKeys(prefix: String) async throws {
+        let node = try SingleNodeFixture()
+        let keys = [BenchKey.counter(1), BenchKey.key(1)].map { RawArgument(prefix + "\($0)") }
+        for key in keys { #expect(await node.run("set", key, "1000").code == .success) }
+        let run = await node.run(
+            "bench", "--keys=3", "--clients=1", "--seconds=1", "--rounds=1", "--test=incr",
+            "--mode=proxy", RawArgument("--prefix=" + prefix))
+        #expect(run.code == .success, "\(run.errors)")
+        for key in keys { #expect(await node.run("get", key).output.hasPrefix("1000")) }
+    }
 }

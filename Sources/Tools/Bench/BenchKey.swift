@@ -4,6 +4,9 @@ import GrepvineDistCore
 /// give unrelated keys, and every run uses the same keys.
 struct BenchKey {
     static let length = 16
+    /// The part of every key that keeps the benchmark from overwriting or deleting other keys. It
+    /// follows `--prefix`, under which an application has keys too.
+    static let namespace = "grepvine-bench:"
 
     private static let digits = Array("0123456789abcdef".utf8)
 

@@ -19,7 +19,8 @@ struct ClusterBench {
         workload = ClusterBenchWorkload(
             keys: values[.benchKeys], size: values[.size],
             level: values[.consistency], clients: values[.clients],
-            prefix: Array(values[.benchPrefix].utf8), rate: values[.benchRate])
+            prefix: Array((values[.benchPrefix] + BenchKey.namespace).utf8),
+            rate: values[.benchRate])
     }
 
     func run() async throws -> ExitCode {
@@ -117,7 +118,7 @@ struct ClusterBenchWorkload: Sendable {
     func key(_ number: Int) -> Key { prefixed(BenchKey.key(number)) }
     func counter(_ number: Int) -> Key { prefixed(BenchKey.counter(number)) }
 
-    private func prefixed(_ key: Key) -> Key { prefix.isEmpty ? key : Key(prefix + key.bytes) }
+    private func prefixed(_ key: Key) -> Key { Key(prefix + key.bytes) }
 
     /// Sets every key once.
     func load(_ client: Client) async throws {

@@ -66,7 +66,7 @@ extension Setting {
         .load,
         for: ["bench"],
         "Commands to run in the benchmark: get, set or incr, which increments "
-            + "the keys counter:0, counter:1 and so on.")
+            + "the keys \(BenchKey.namespace)counter:0 and so on.")
     package static let clients = Flag<Int>(
         flag: "clients", .integer(1...10_000), default: .text("50"), .load, for: ["bench"],
         "Number of concurrent requests.")
@@ -75,7 +75,7 @@ extension Setting {
         "Number of keys, loaded first and then picked uniformly at random.")
     package static let benchPrefix = Flag<String>(
         flag: "prefix", .text("TEXT"), default: .text(""), .load, for: ["bench"],
-        "Prefix of every key, for a user who is restricted to one.")
+        "Text before the \(BenchKey.namespace) of every key, for a user with a key prefix.")
     static let size = Flag<Int>(
         flag: "size", .integer(1...(1 << 20)), default: .text("64"), .load, for: ["bench"],
         "Size of each value, in bytes.")
