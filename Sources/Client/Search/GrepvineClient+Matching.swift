@@ -24,7 +24,8 @@ extension Client {
     /// The nodes do the work as a job, and the call waits for it. Cancellation cancels the job. A
     /// key that is written after the call has begun stays. See <doc:Grep>.
     ///
-    /// - Parameter query: The search, without limits, a cursor or an empty alternative.
+    /// - Parameter query: The search, without limits, a cursor or an empty alternative. An empty
+    ///   pattern needs another condition, such as a key prefix or a JSON path.
     /// - Returns: The number of deleted keys.
     /// - Throws: `badRequest` for an unsuitable query. Any other failure is not definite: some keys
     ///   may have been deleted, and `badValue` means that the search could not read some values.

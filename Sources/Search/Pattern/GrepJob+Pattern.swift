@@ -2,10 +2,14 @@ package import GrepvineDistCore
 
 extension GrepJob {
     /// The reason to refuse a well-formed pattern as too dangerous; nil if there is none. An empty
-    /// alternative usually comes from a list of patterns with a missing entry.
+    /// pattern usually comes from an empty search field, and an empty alternative from a list of
+    /// patterns with a missing entry.
     package var patternProblem: String? {
         if query.filter.globs.contains("!") { return "the glob ! is empty and protects no key" }
         if let problem = query.databaseProblem { return problem }
+        if query.pattern.isEmpty, !query.hasConditions {
+            return "the pattern is empty, and there is no other condition such as a key prefix"
+        }
         let queries = [query] + query.filter.patterns.map(query.condition)
         let syntaxes = queries.compactMap { try? PatternParser.syntax(of: $0) }
         guard query.filter.patterns.contains("") || syntaxes.contains(where: \.hasEmptyAlternative)
@@ -17,6 +21,12 @@ extension GrepJob {
 extension GrepQuery {
     /// Whether the pattern can be parsed.
     package var isWellFormed: Bool { (try? PatternParser.syntax(of: self)) != nil }
+
+    /// Whether anything besides the pattern and the database limits the selected keys.
+    fileprivate var hasConditions: Bool {
+        filter != GrepFilter() || target == .unreadableValues
+            || keyPrefix != DatabaseKeyPrefix.prefix(database ?? 0)
+    }
 
     /// The reason to refuse a change of the selected keys if the prefix ends inside a database's
     /// prefix, like `@db1`, which also selects databases 10 to 15; otherwise nil.

@@ -256,9 +256,24 @@ struct JobWorkerTests {
             let request = JobRequest.create(.grep(GrepJob(GrepQuery(pattern), .delete)), id: nil)
             #expect(try node.admin.failure(of: .job(request)) == .badPattern)
         }
-        for pattern in ["a(b|)", ""] {
-            _ = try report(.create(.grep(GrepJob(GrepQuery(pattern), .delete)), id: nil))
+        _ = try report(.create(.grep(GrepJob(GrepQuery("a(b|)"), .delete)), id: nil))
+    }
+
+    @Test("an empty pattern is refused, unless another condition selects the keys")
+    func emptyPattern() throws {
+        func request(_ configure: (inout GrepQuery) -> Void) -> JobRequest {
+            var query = GrepQuery("")
+            configure(&query)
+            return .create(.grep(GrepJob(query, .delete)), id: nil)
         }
+        let refused = [
+            request { _ in }, request { $0 = .listingKeys() }, request { $0.target = .keys },
+            request { ($0.database, $0.keyPrefix) = (1, Array("@db1/".utf8)) },
+        ]
+        for request in refused { #expect(try node.admin.failure(of: .job(request)) == .badPattern) }
+        _ = try report(request { $0.keyPrefix = Array("tmp/".utf8) })
+        _ = try report(request { $0.filter.jsonPath = "$.age > 3" })
+        _ = try report(request { ($0.target, $0.output) = (.unreadableValues, .keys) })
     }
 
     @Test("reading the records of jobs does not count as a client's command")

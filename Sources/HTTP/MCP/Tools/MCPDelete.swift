@@ -56,9 +56,10 @@ struct MCPPrefixDelete: MCPToolRun {
         }
         var listing = try KeyListing(prefix: prefix, limit: Self.maxKeys)
         let grep = try arguments.grep([.content, .age])
-        if let problem = GrepJob(grep.query, .delete).patternProblem { throw .badArgument(problem) }
+        var job = GrepJob(grep.query, .delete)
+        job.query.keyPrefix = prefix
+        if let problem = job.patternProblem { throw .badArgument(problem) }
         (listing.query.pattern, listing.query.filter) = (grep.query.pattern, grep.query.filter)
-        if let problem = listing.query.databaseProblem { throw .badArgument(problem) }
         if grep.testsContent {
             (listing.query.options, listing.query.output) = (grep.query.options, .keys)
         }
