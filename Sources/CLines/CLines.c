@@ -62,3 +62,53 @@ ptrdiff_t grepvine_find_line(
         if (text[start] == '\n' && has_name(text + start + 1, name, length)) return start + 1;
     return -1;
 }
+
+/// Returns the number of bytes before the first tab, line feed or `other`.
+static inline ptrdiff_t run_length(const uint8_t *text, ptrdiff_t length, uint8_t other) {
+    ptrdiff_t run = 0;
+    for (; run + 16 <= length; run += 16) {
+        vector bytes = load(text + run);
+        halves lanes = (halves)(((vector)(bytes - '\t') < 2) | (bytes == other));
+        if (lanes[0]) return run + __builtin_ctzll(lanes[0]) / 8;
+        if (lanes[1]) return run + 8 + __builtin_ctzll(lanes[1]) / 8;
+    }
+    while (run < length && text[run] != '\t' && text[run] != '\n' && text[run] != other) run++;
+    return run;
+}
+
+ptrdiff_t grepvine_column_length(const uint8_t *text, ptrdiff_t length) {
+    return run_length(text, length, '\n');
+}
+
+ptrdiff_t grepvine_count_escapes(const uint8_t *bytes, ptrdiff_t length) {
+    ptrdiff_t count = 0;
+    for (ptrdiff_t at = 0; (at += run_length(bytes + at, length - at, '\\')) < length; at++)
+        count++;
+    return count;
+}
+
+ptrdiff_t grepvine_escape(const uint8_t *bytes, ptrdiff_t length, uint8_t *output) {
+    ptrdiff_t written = 0;
+    for (ptrdiff_t at = 0; at < length; at++) {
+        ptrdiff_t run = run_length(bytes + at, length - at, '\\');
+        memcpy(output + written, bytes + at, run);
+        written += run;
+        if ((at += run) == length) break;
+        output[written++] = '\\';
+        output[written++] = bytes[at] == '\t' ? 't' : bytes[at] == '\n' ? 'n' : '\\';
+    }
+    return written;
+}
+
+ptrdiff_t grepvine_unescape(const uint8_t *text, ptrdiff_t length, uint8_t *output) {
+    ptrdiff_t written = 0;
+    for (ptrdiff_t at = 0; at < length; at++) {
+        const uint8_t *backslash = memchr(text + at, '\\', length - at);
+        ptrdiff_t run = backslash ? backslash - text - at : length - at;
+        memcpy(output + written, text + at, run);
+        written += run;
+        if ((at += run + 1) >= length) break;
+        output[written++] = text[at] == 't' ? '\t' : text[at] == 'n' ? '\n' : text[at];
+    }
+    return written;
+}

@@ -70,4 +70,17 @@ struct CollectionLineTests {
             #expect(CollectionTextCodec.decode(Array(text[start...])) == Array(elements.suffix(3)))
         }
     }
+
+    @Test(
+        "a byte that needs an escape survives at every offset", arguments: [9, 10, 92] as [UInt8])
+    func escapes(byte: UInt8) {
+        for offset in 0..<40 {
+            var value: [UInt8] = (0..<40).map { $0.isMultiple(of: 2) ? 8 : 11 }
+            (value[offset], value[39]) = (byte, byte)
+            let elements = [CollectionElement(value, value), CollectionElement([], [])]
+            let text = CollectionTextCodec.encode(elements)
+            #expect(text.count == 84 + (offset == 39 ? 2 : 4))
+            #expect(CollectionTextCodec.decode(text) == elements)
+        }
+    }
 }

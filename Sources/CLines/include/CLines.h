@@ -1,5 +1,5 @@
-// Searches in the text of a collection, which has one element on each line. They are written in C
-// so that they are optimised in a debug build too.
+// Searches and escapes in the text of a collection, which has one element on each line. They are
+// written in C so that they are optimised in a debug build too.
 #pragma once
 #include <stddef.h>
 #include <stdint.h>
@@ -14,3 +14,17 @@ ptrdiff_t grepvine_skip_lines(const uint8_t *text, ptrdiff_t start, ptrdiff_t en
 /// `start` must be the beginning of a line.
 ptrdiff_t grepvine_find_line(
     const uint8_t *text, ptrdiff_t start, ptrdiff_t end, const uint8_t *name, ptrdiff_t length);
+
+/// Writes the bytes to `output` with tabs, line feeds and backslashes escaped, and returns how many
+/// it has written. `output` must have room for `length` bytes, and one more for each escape.
+ptrdiff_t grepvine_escape(const uint8_t *bytes, ptrdiff_t length, uint8_t *output);
+
+/// Writes the text to `output` with its escapes replaced, and returns the size of the result.
+/// `output` must have room for `length` bytes. A final backslash is dropped.
+ptrdiff_t grepvine_unescape(const uint8_t *text, ptrdiff_t length, uint8_t *output);
+
+/// Returns the number of tabs, line feeds and backslashes.
+ptrdiff_t grepvine_count_escapes(const uint8_t *bytes, ptrdiff_t length);
+
+/// Returns the length of the first column, which ends before a tab or a line feed.
+ptrdiff_t grepvine_column_length(const uint8_t *text, ptrdiff_t length);

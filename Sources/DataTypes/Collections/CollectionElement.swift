@@ -1,3 +1,4 @@
+import CLines
 import GrepvineDistCore
 
 /// An element of a hash, list, set or sorted set. Collections are stored as text that people and
@@ -50,17 +51,12 @@ enum CollectionTextCodec {
     }
 
     static func escaped(_ part: [UInt8]) -> [UInt8] {
-        guard part.contains(where: { $0 == tab || $0 == lineFeed || $0 == backslash }) else {
-            return part
+        // The C functions stay within the given length, and write one more byte for each escape.
+        let count = unsafe grepvine_count_escapes(part, part.count)
+        guard count > 0 else { return part }
+        return unsafe Array(unsafeUninitializedCapacity: part.count + count) { text, length in
+            length = unsafe grepvine_escape(part, part.count, text.baseAddress)
         }
-        var text: [UInt8] = []
-        text.reserveCapacity(part.count + 16)
-        for byte in part {
-            if byte == tab || byte == lineFeed || byte == backslash { text.append(backslash) }
-            text.append(
-                byte == tab ? UInt8(ascii: "t") : byte == lineFeed ? UInt8(ascii: "n") : byte)
-        }
-        return text
     }
 
     /// Appends a tab and the decimal digits of a number that is not negative.
@@ -91,42 +87,31 @@ enum CollectionTextCodec {
     private static func element(in text: ArraySlice<UInt8>, at index: inout Int)
         -> CollectionElement
     {
-        var (element, column) = (CollectionElement([]), 0)
+        var (element, number) = (CollectionElement([]), 0)
         while true {
-            var (end, isEscaped) = (index, false)
-            while end < text.endIndex, text[end] != tab, text[end] != lineFeed {
-                if text[end] == backslash { isEscaped = true }
-                end += 1
-            }
-            let part = part(text[index..<end], isEscaped)
-            switch column {
+            let part = column(in: text, at: &index)
+            switch number {
             case 0: element.name = part
             case 1: element.value = part
             case 2: element.expiry = Int64(decimal: part).map { WallTime(milliseconds: $0) }
             default: break
             }
-            (index, column) = (end + 1, column + 1)
-            if end == text.endIndex || text[end] == lineFeed { return element }
+            let isLast = index == text.endIndex || text[index] == lineFeed
+            (index, number) = (index + 1, number + 1)
+            if isLast { return element }
         }
     }
 
-    private static func part(_ bytes: ArraySlice<UInt8>, _ isEscaped: Bool)
-        -> [UInt8]
-    {
-        guard isEscaped else { return Array(bytes) }
-        var part: [UInt8] = []
-        var index = bytes.startIndex
-        while index < bytes.endIndex {
-            if bytes[index] == backslash {
-                index += 1
-                guard index < bytes.endIndex else { break }
-                part.append(unescaped(bytes[index]))
-            } else {
-                part.append(bytes[index])
+    /// Decodes the column at `index`, and advances `index` to the tab or line feed that ends it.
+    static func column(in text: ArraySlice<UInt8>, at index: inout Int) -> [UInt8] {
+        // The C functions stay within the given length, and an escape is longer than its byte.
+        unsafe text[index...].withUnsafeBufferPointer { rest in
+            let length = unsafe grepvine_column_length(rest.baseAddress, rest.count)
+            index += length
+            return unsafe Array(unsafeUninitializedCapacity: length) { bytes, count in
+                count = unsafe grepvine_unescape(rest.baseAddress, length, bytes.baseAddress)
             }
-            index += 1
         }
-        return part
     }
 
     /// Returns the byte that a backslash followed by `byte` stands for.
