@@ -6,12 +6,12 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-void grepvine_lower_thread_priority(int steps) {
+void grepvine_lower_thread_priority(void) {
     // On Linux the nice value is per thread. The kernel clamps values that are out of range.
     id_t thread = (id_t)syscall(SYS_gettid);
     errno = 0;
     int nice = getpriority(PRIO_PROCESS, thread);
-    if (errno == 0) setpriority(PRIO_PROCESS, thread, nice + steps);
+    if (errno == 0) setpriority(PRIO_PROCESS, thread, nice + 5);
 }
 
 void grepvine_shorten_time_slice(void) {

@@ -186,7 +186,7 @@ public final class GrepvineServer: @unchecked Sendable {
             pool: threads > 1 ? SearchPool(name: configuration.node.name, count: threads) : nil)
         let name = configuration.node.name
         matchThread = try Worker("\(name)-match", wakeup: wakeup, body: MatchThread.matchChanges)
-        indexThread = try Worker("\(name)-index", capacity: 2, niceness: 39, wakeup: wakeup)
+        indexThread = try Worker("\(name)-index", capacity: 2, isBackground: true, wakeup: wakeup)
         prefaultThread = try Worker("\(name)-pages", capacity: 4, wakeup: wakeup) { pages, _ in
             // Runs at normal priority, because the node's thread cannot map or unmap memory while a
             // prefault is in progress.
@@ -224,8 +224,7 @@ public final class GrepvineServer: @unchecked Sendable {
         credentialThread = try Worker("\(name)-logins", wakeup: wakeup)
         decodeThread = try Worker("\(name)-decode", wakeup: wakeup)
         transactionThread = try TransactionThread(name: name, wakeup: wakeup)
-        // A cache evicts what this thread has no time for, so it must run on a busy machine too.
-        compressionThread = try Worker("\(name)-compress", niceness: 5, wakeup: wakeup)
+        compressionThread = try Worker("\(name)-compress", isBackground: true, wakeup: wakeup)
         coldReadThread = try writeAheadLog.map { [wakeup] _ in
             try ColdReadThread(
                 "\(name)-values", capacity: ColdReadThread.capacity, wakeup: wakeup,
@@ -769,9 +768,10 @@ extension Server {
         // A node that spills values stores the index as a file, to save memory.
         let directory = node.replica.store.configuration.spills ? configuration.dataDirectory : nil
         let isQueued = indexThread.post { [indexThread] in
-            task.run(directory: directory) {
-                // A search that yields to this thread would otherwise wait for the kernel's next
-                // scheduler tick.
+            // A search that yields to this thread would otherwise wait for the kernel's next
+            // scheduler tick. Each yield forfeits the rest of the time slice, so that is short.
+            grepvine_shorten_time_slice()
+            return task.run(directory: directory) {
                 sched_yield()
                 return indexThread.isStopping
             }

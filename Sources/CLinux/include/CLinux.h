@@ -45,9 +45,9 @@ int grepvine_datagram_send(
     int fd, int family, const uint8_t *slab, size_t slot,
     const struct grepvine_datagram *datagrams, int count);
 
-/// Raises the calling thread's nice value by `steps`. Five steps reduce its scheduling weight to a
-/// third; 39 steps always reach the lowest priority.
-void grepvine_lower_thread_priority(int steps);
+/// Raises the calling thread's nice value by 5, which reduces its scheduling weight to a third. At
+/// a much lower priority, a thread starves on a busy machine, and delays the exit of its process.
+void grepvine_lower_thread_priority(void);
 
 /// Requests a short time slice for the calling thread, which lowers its wake-up latency without
 /// changing its CPU share. Has no effect before Linux 6.12.

@@ -56,10 +56,8 @@ final class SearchThread: @unchecked Sendable {
     }
 
     private func run() {
-        // Run at nice 5, a third of the node thread's scheduling weight, so that requests have
-        // priority but searches do not starve. Use a short time slice, because each yield forfeits
-        // the rest of the slice.
-        grepvine_lower_thread_priority(5)
+        // Use a short time slice, because each yield forfeits the rest of the slice.
+        grepvine_lower_thread_priority()
         grepvine_shorten_time_slice()
         guard let poller = try? Poller(capacity: 1),
             (try? poller.add(commands.wakeup.descriptor, token: 0, interest: .read)) != nil

@@ -18,7 +18,7 @@ final class TransactionThread: Sendable {
 
     init(name: String, wakeup: Wakeup) throws(SocketError) {
         // At a lower priority, the thread yields a busy core to the nodes' threads.
-        worker = try Worker("\(name)-scripts", niceness: 5, wakeup: wakeup)
+        worker = try Worker("\(name)-scripts", isBackground: true, wakeup: wakeup)
     }
 
     /// Whether a run is in progress, so that the event loop must open the gate while it sleeps.

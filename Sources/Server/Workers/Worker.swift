@@ -54,16 +54,16 @@ final class Worker<Job: Sendable, Report: Sendable>: @unchecked Sendable {
 typealias TaskThread<Output: Sendable> = Worker<@Sendable () -> Output, Output>
 
 extension Worker where Job == @Sendable () -> Report {
-    /// - Parameter niceness: The steps by which the thread lowers its priority. Such a thread also
-    ///   releases its free memory when idle.
+    /// - Parameter isBackground: Whether the thread lowers its priority, and releases its free
+    ///   memory when idle.
     convenience init(
-        _ name: String, capacity: Int = .max, niceness: Int32 = 0, wakeup: Wakeup
+        _ name: String, capacity: Int = .max, isBackground: Bool = false, wakeup: Wakeup
     ) throws(SocketError) {
         try self.init(name, capacity: capacity, wakeup: wakeup) { tasks, results in
-            if niceness > 0 { grepvine_lower_thread_priority(niceness) }
+            if isBackground { grepvine_lower_thread_priority() }
             var hasWorked = false
             func trimHeap() {
-                if hasWorked, niceness > 0 { grepvine_trim_heap() }
+                if hasWorked, isBackground { grepvine_trim_heap() }
                 hasWorked = false
             }
             tasks.serve(idle: trimHeap) { batch in
@@ -105,7 +105,7 @@ extension MatchThread {
     static func matchChanges(_ commands: Mailbox<Job>, _ reports: Mailbox<Report>) {
         // A short time slice lets the thread run soon after it wakes. At the search thread's
         // priority, an expensive pattern takes only a part of a busy core from the node's thread.
-        grepvine_lower_thread_priority(5)
+        grepvine_lower_thread_priority()
         grepvine_shorten_time_slice()
         let matcher = ChangeMatcher()
         var arrived: [ChangeMatchCommand] = []
