@@ -292,7 +292,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             replace(slot, stored, by: address)
         } else {
             index.insert(hash, address, segments.bases)
-            if configuration.evicts, source.kind == .value, readmit(hash) {
+            if configuration.evicts, source.kind == .value, startsAsRead(source, hash) {
                 index.slot(at: address, hash)?.markAsRead()
             }
         }

@@ -38,6 +38,25 @@ struct EvictionTests {
         #expect(Partition.all.allSatisfy { store.isConsistent($0) })
     }
 
+    @Test(
+        "only a small value of an atomic command outlasts the small queue without a read",
+        arguments: [(true, 36, true), (true, 200, false), (false, 36, false)])
+    func lock(isAtomic: Bool, length: Int, stays: Bool) {
+        let store = Self.store(limit: 1 << 20)
+        func fill(_ numbers: Range<Int>) {
+            for number in numbers {
+                store.merge(Self.record(number, UInt64(number), 1000))
+                _ = store.read(Key("key-\(number)"))
+            }
+        }
+        fill(1..<1500)
+        var lock = Self.record(0, 1500, length)
+        lock.version = Version(clock: lock.version.clock, origin: isAtomic ? 3 : 2)
+        store.merge(lock)
+        fill(1501..<1800)
+        #expect((store.record(lock.key) != nil) == stays)
+    }
+
     @Test("eviction frees enough memory for a value of a tenth of the limit")
     func large() {
         let store = Self.store()

@@ -283,9 +283,15 @@ extension RecordStore {
         segments.states[RecordAddress(slot: slot.pointee).segment].queue == .main
     }
 
-    /// Returns whether a key that is getting a value comes from the ghost queue.
-    mutating func readmit(_ hash: KeyHash) -> Bool {
+    /// The size in bytes up to which the value of an atomic command may be a lock or a counter.
+    /// Larger ones are usually ordinary values, which some libraries write with `NX`.
+    private static let maxLockSize = 128
+
+    /// Returns whether a key that is getting a value skips the small queue: it comes from the ghost
+    /// queue, or may be a lock or a counter, which is in use although nobody reads it.
+    mutating func startsAsRead(_ source: RecordWriter.Source, _ hash: KeyHash) -> Bool {
         evictor.ghosts.readmit(hash, storedKeys: liveKeys)
+            || source.version.isReadModifyWrite && source.value.count <= Self.maxLockSize
     }
 
     /// Accounts for a new version of a key, which is appended to the small queue. A key of the main
@@ -295,7 +301,8 @@ extension RecordStore {
         with source: RecordWriter.Source, _ hash: KeyHash
     ) {
         if source.kind == .value {
-            if stored.isTombstone ? readmit(hash) : isInMainQueue(slot) { slot.markAsRead() }
+            let isRead = stored.isTombstone ? startsAsRead(source, hash) : isInMainQueue(slot)
+            if isRead { slot.markAsRead() }
         } else if stored.contentType.isChunk {
             evictor.orphanedBytes = max(0, evictor.orphanedBytes - stored.footprint)
         } else if source.version == stored.version.afterEviction {
