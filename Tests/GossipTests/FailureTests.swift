@@ -157,6 +157,26 @@ struct FailureTests {
         #expect(network.run(until: .seconds(30)) { $0.agree([0, 1, 2, 3]) } != nil)
     }
 
+    @Test("the verdicts of a member that returns do not kill connected members", arguments: 1...8)
+    func oldVerdicts(seed: Int) {
+        var network = TestNetwork(seed: UInt64(seed))
+        network.form(3)
+        for (one, other) in [(0, 1), (1, 0)] {
+            network.with(one) { node, now, _ in
+                node.linkChanged(to: TestNetwork.id(other), isUp: true, now: now)
+            }
+        }
+        network.split([0, 1], [2])
+        let gaveUp = network.run(until: .seconds(60)) { network in
+            (0..<2).allSatisfy { network.liveness(of: $0, at: 2) == .dead }
+        }
+        #expect(gaveUp != nil)
+        network.heal()
+        #expect(network.run(until: .seconds(60)) { $0.agree([0, 1, 2]) } != nil)
+        let events = network.eventKinds(about: 1, at: 0) + network.eventKinds(about: 0, at: 1)
+        #expect(!events.contains(.died))
+    }
+
     @Test("a graceful leave reaches all members and is not treated as a crash")
     func leave() {
         var network = TestNetwork(seed: 12)

@@ -702,8 +702,9 @@ package struct Membership: Sendable {
     /// caller.
     ///
     /// `isFromSync` marks an update that came from a state sync rather than from gossip. A member
-    /// listed as dead there is only suspected here. Otherwise, when a network partition heals, each
-    /// side would declare the other side's live members dead.
+    /// listed as dead there is only suspected here, and so is any member to which this node is
+    /// connected. Otherwise, when a network partition heals, each side would declare the other
+    /// side's live members dead. A crashed process has no connection, so it is detected as quickly.
     private mutating func apply(
         _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant,
         into effects: inout [GossipEffect]
@@ -729,7 +730,8 @@ package struct Membership: Sendable {
             return
         }
         var update = update
-        if isFromSync, update.state.liveness == .dead, known.liveness.isLive,
+        if isFromSync || links.contains(update.id), update.state.liveness == .dead,
+            known.liveness.isLive,
             update.state.incarnation == known.incarnation,
             update.state.bootEpoch == known.bootEpoch
         {
