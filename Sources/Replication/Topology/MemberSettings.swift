@@ -23,12 +23,13 @@ package struct SettingsComparison {
     private let topology: Topology
     private let id: NodeID
     private let own: MemberSettings
+    private let areMembersDisposable: Bool
     private var others: [(id: NodeID, name: String, report: MemberReport)] = []
 
     /// Returns nil if the node has no topology.
     package init?(_ context: borrowing NodeContext) {
         guard let topology = context.topology else { return nil }
-        self.topology = topology
+        (self.topology, areMembersDisposable) = (topology, context.areMembersDisposable)
         (id, own) = (context.id, MemberSettings(context.configuration))
         for member in topology.members {
             guard let peer = context.peers[member.id], let report = peer.report else { continue }
@@ -47,7 +48,8 @@ package struct SettingsComparison {
 
     /// Whether this node may evict; nil until enough members have reported. An eviction removes a
     /// value from all owners, so no member may have `noeviction`, and a majority of the members
-    /// must have no more room than this node.
+    /// must have no more room than this node. Disposable members evict whatever their room, because
+    /// every deployment that changes their limit has a phase in which the small ones are few.
     ///
     /// A second-hand report of a member with `noeviction` counts while some member has not reported
     /// itself.
@@ -58,6 +60,7 @@ package struct SettingsComparison {
         if followsFlags, !hasAllReports, others.contains(where: \.report.knowsNonEvictingMember) {
             return false
         }
+        if areMembersDisposable, !followsFlags { return true }
         let larger = membersWithMoreRoom.count
         if isMajority(others.count + 1 - larger) { return true }
         return larger > 0 ? false : nil
@@ -123,8 +126,8 @@ package struct SettingsComparison {
         else { return nil }
         let larger = membersWithMoreRoom
         guard !larger.isEmpty, !isMajority(others.count + 1 - larger.count) else { return nil }
-        return "--max-memory is \(limit) bytes, less than on \(larger.shortList), so this node does"
-            + " not evict"
+        return "--max-memory is \(limit) bytes, less than on \(larger.shortList), so this node "
+            + (allowsEviction == true ? "evicts keys that they have room for" : "does not evict")
     }
 
     private var valueSizeProblem: String? {
