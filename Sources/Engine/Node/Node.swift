@@ -488,7 +488,7 @@ extension Node {
         jobs.tick(context, replica)
         jobs.stepCompaction(&antiEntropy, handoff, &context, &replica)
         performJobActions()
-        handoff.tick(&context)
+        handoff.tick(&context, replica)
         dispatchEvents()
         replica.checkIsolation(context)
         for (index, peer) in context.peers.all.map(\.id).enumerated() {

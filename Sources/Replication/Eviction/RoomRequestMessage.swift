@@ -10,11 +10,11 @@ package struct RoomRequestMessage: DecodablePeerMessage, Equatable {
     /// That threshold, divided by the number of the sender's partitions.
     var bytesPerPartition: Int
 
-    /// Returns how much the receiver evicts. It stops slightly below what the sender could hold,
-    /// because any further shortage is due to stale records, which no eviction here would remove.
+    /// Returns how much the receiver evicts. It stops at what the sender could hold, because
+    /// any further shortage is due to stale records, which no eviction here would remove.
     func bytesToEvict(usedBytes: Int, partitions: Int) -> Int {
         let fitting = min(bytesPerPartition, Int.max / Partition.count) * partitions
-        return max(0, min(missingBytes, usedBytes - (fitting - fitting / 64)))
+        return max(0, min(missingBytes, usedBytes - fitting))
     }
 
     package func encoded() -> [UInt8] {

@@ -44,6 +44,22 @@ struct EvictionRoleTests {
         #expect(command.isHit ? (owners - 1...2).contains(count) : count == 0)
     }
 
+    @Test("a full cache leaves the writes that an owner has missed to anti-entropy (H1, E1)", .long)
+    func staleHints() {
+        let cluster = makeCluster()
+        cluster.isolated = [2]
+        cluster.nodes[0].node.handle(.linkDown(cluster.nodes[2].node.id), at: cluster.nodes[0].now)
+        func write(_ keys: Range<Int>) -> Int {
+            for key in keys {
+                _ = cluster.call([["SET", "k\(key)", Self.value]])
+                if key % 50 == 49 { cluster.run(for: .milliseconds(100)) }
+            }
+            return cluster.nodes[0].node.pendingWork.hints
+        }
+        #expect(write(0..<100) == 100)
+        #expect(write(100..<1000) <= cluster.nodes[0].node.store.liveKeys)
+    }
+
     @Test("a report has a key at most three times, and the next report has it again")
     func repeats() throws {
         let (test, key) = (makeCluster().nodes[0], Key("k"))
@@ -109,7 +125,7 @@ struct EvictionRoleTests {
 
     @Test(
         "an owner evicts what a peer lacks, but only down to what that peer could hold (E2)",
-        arguments: [(50, 7000, 50), (5000, 7000, 700), (5000, 6300, 0), (5000, 100, 0)])
+        arguments: [(50, 7000, 50), (5000, 7000, 600), (5000, 6400, 0), (5000, 100, 0)])
     func room(missing: Int, used: Int, evicted: Int) throws {
         let bytes = RoomRequestMessage(missingBytes: missing, bytesPerPartition: 640).encoded()
         let decoded = bytes.withUnsafeBytes { RoomRequestMessage(decoding: $0) }

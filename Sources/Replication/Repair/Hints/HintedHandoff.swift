@@ -228,7 +228,10 @@ extension HintedHandoff {
 
     /// Periodic work: sends pending notifications, requeues timed-out hints, expires old hints and
     /// resumes replay after a backoff.
-    package mutating func tick(_ context: inout NodeContext) {
+    ///
+    /// A hint also expires when this node has evicted a value that is as recent. The other owners
+    /// may have evicted its value, which would then displace a live one on the owner that returns.
+    package mutating func tick(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         for owner in spans.keys.sorted() where isEmpty(for: owner) || !context.isReachable(owner) {
             spans.removeValue(forKey: owner)?.end(isEmpty(for: owner) ? .cancelled : .unavailable)
         }
@@ -237,7 +240,8 @@ extension HintedHandoff {
             notifyBehind(owner, &context)
         }
         for owner in ownersWithHints {
-            let oldest = context.now.instant - context.configuration.hints.maxAge
+            let evictedAge = context.now.wall - replica.store.evictedUpTo.wall
+            let oldest = context.now.instant - min(evictedAge, context.configuration.hints.maxAge)
             let linkTime = context.linkTime(of: owner)
             let expired = update(owner) { target in
                 let overdue = target.overdue(at: linkTime)
