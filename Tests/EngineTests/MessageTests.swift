@@ -67,7 +67,7 @@ struct MessageTests {
         #expect(skips(GrepNextMessage.self, size: 8))
         #expect(skips(PublishReplyMessage.self, size: 9))
         #expect(skips(ClockReplyMessage.self, size: 40))
-        #expect(!skips(FlushMessage.self, size: 8))
+        #expect(!skips(FlushMessage.self, size: 9))
         #expect(!skips(HorizonProposeMessage.self, size: 10))
     }
 

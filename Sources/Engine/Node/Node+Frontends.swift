@@ -75,13 +75,18 @@ extension Node {
         blocked.unblock(session, withError: withError, &tracker, &context)
     }
 
-    /// Whether a FLUSHALL that starts now deletes only keys of database 0. Only a single node can
-    /// know that, because it flushes before it accepts another write.
-    package var holdsOnlyDatabaseZero: Bool {
-        context.isSoleOwner
-            && Partition.all.allSatisfy {
-                store.liveKeys(in: $0) == store.liveKeysOfAllDatabases(in: $0)
-            }
+    /// Whether FLUSHDB may run as FLUSHALL if no other database has keys. Only a single node
+    /// flushes before it accepts another write, and only `s3fifo` may lose such a write.
+    package func mayFlushAll(for database: Int) -> Bool {
+        context.limits.eviction == .s3fifo || context.isSoleOwner && database == 0
+    }
+
+    /// Starts a FLUSHALL that fails with `FlushCoordinator.refusal` if another database has keys.
+    package mutating func flushAll(for database: Int, _ request: RequestID) {
+        guard requireTopology(request) else { return }
+        context.metrics.requests += 1
+        flushes.begin(request, onlyDatabase: database, &context, &replica)
+        dispatchEvents()
     }
 
     /// Ends a read that has returned a chunked collection, or replaces it with `retry`, which runs

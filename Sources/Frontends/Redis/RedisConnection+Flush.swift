@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineQueries
 import GrepvineReplication
 import GrepvineServices
 
@@ -10,6 +11,8 @@ struct DatabaseFlush {
     /// The request number of the command.
     let number: UInt64
     let selection: KeySelection
+    /// Whether the command is being tried as FLUSHALL.
+    var isFlushingAll = false
     /// Where the listing continues; nil after its last page.
     var cursor: UInt64? = 0
     /// The listed keys that have not been deleted yet.
@@ -24,16 +27,16 @@ struct DatabaseFlush {
 }
 
 extension RedisConnection {
-    /// Starts FLUSHDB. A single node without other databases runs FLUSHALL instead, which is faster
-    /// but also removes the jobs of all users.
+    /// Starts FLUSHDB. Where it can, it first tries FLUSHALL, which is faster but also removes the
+    /// jobs of all users.
     func beginFlush(_ request: RequestID, node: inout Node) {
-        let mayFlushAll =
-            caller.permissions.isUnrestricted || caller.permissions.settable.covers(.all)
-        if state.database == 0, mayFlushAll, node.holdsOnlyDatabaseZero {
-            return node.handle(.request(.flush, request, deadline: nil), at: node.now)
-        }
-        let selection = KeySelection.all(database: state.database)
-        advance(DatabaseFlush(number: request.number, selection: selection), node: &node)
+        var flush = DatabaseFlush(number: request.number, selection: .all(database: state.database))
+        guard caller.permissions.isUnrestricted || caller.permissions.settable.covers(.all),
+            node.mayFlushAll(for: state.database)
+        else { return advance(flush, node: &node) }
+        flush.isFlushingAll = true
+        databaseFlush = flush
+        node.flushAll(for: state.database, request)
     }
 
     func continueFlush(with page: KeyspaceQueryResult, node: inout Node) {
@@ -44,10 +47,13 @@ extension RedisConnection {
         advance(flush, node: &node)
     }
 
-    /// Handles the response to a transaction, or the failure of a listing.
+    /// Handles the response to FLUSHALL or to a transaction, or the failure of a listing.
     func continueFlush(after response: Response, node: inout Node) {
         guard var flush = databaseFlush.take() else { return }
         switch response {
+        case .failure(FlushCoordinator.refusal) where flush.isFlushingAll:
+            flush.isFlushingAll = false
+        case _ where flush.isFlushingAll: return finish(flush, response, node: &node)
         case .atomic(.integer, _):
             flush.keys.removeFirst(flush.deletingCount)
             flush.batchSize = min(2 * flush.batchSize, DatabaseFlush.maxBatchSize)

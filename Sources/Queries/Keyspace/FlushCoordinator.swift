@@ -1,11 +1,14 @@
 package import GrepvineDistCore
 package import GrepvineReplication
+import GrepvineStorage
 import GrepvineTransport
 
 /// A FLUSHALL in progress. Phase one collects the members' clocks and suspends their Paxos
 /// promises; phase two instructs them to drop all records up to a later timestamp.
 struct PendingFlush {
     let request: RequestID
+    /// The database of a FLUSHDB, which must be the only one with keys; nil for FLUSHALL.
+    let onlyDatabase: Int?
     /// The nodes that were sent this phase, and those of them that have and have not replied.
     var asked: Set<NodeID> = []
     var acknowledged: Set<NodeID> = []
@@ -33,10 +36,20 @@ package struct FlushCoordinator {
 
     package init() {}
 
+    /// The reply to a flush of one database that would also delete keys of another.
+    package static let refusal = Failure(
+        .conflict, "another database has keys; nothing was deleted")
+
+    /// - Parameter onlyDatabase: If set, the flush fails with `refusal` unless all keys are in this
+    ///   database. In a cluster, it can still delete a key that is written to another meanwhile.
     package mutating func begin(
-        _ request: RequestID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ request: RequestID, onlyDatabase: Int? = nil, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         guard let topology = context.topology, context.requireClusterTime(request) else { return }
+        guard !replica.hasKeys(outside: onlyDatabase) else {
+            return context.reply(.failure(Self.refusal), to: request)
+        }
         let reachable = Set(topology.members.map(\.id).filter { context.isReachable($0) })
         guard coversAllQuorums(reachable, context) else {
             let text =
@@ -45,8 +58,8 @@ package struct FlushCoordinator {
         }
         let flushID = context.nextID()
         pending[flushID] = PendingFlush(
-            request: request, asked: [context.id], acknowledged: [context.id],
-            deadline: context.now.instant + context.timeouts.operation)
+            request: request, onlyDatabase: onlyDatabase, asked: [context.id],
+            acknowledged: [context.id], deadline: context.now.instant + context.timeouts.operation)
         context.schedule(.flush(flushID), after: context.timeouts.retry)
         // A single node completes both phases in this call.
         if reachable != [context.id] {
@@ -99,7 +112,7 @@ package struct FlushCoordinator {
     /// that appears in phase two gets only the limit, which makes a fence unnecessary.
     private mutating func askMembers(_ flushID: UInt64, _ context: inout NodeContext) {
         guard var flush = pending[flushID], let topology = context.topology else { return }
-        let message = FlushMessage(flush.limit ?? HybridTimestamp(rawValue: 0))
+        let message = flush.limit.map(FlushMessage.drop) ?? .fence(onlyDatabase: flush.onlyDatabase)
         for peer in topology.members.map(\.id)
         where !flush.asked.contains(peer) && context.isReachable(peer) {
             flush.asked.insert(peer)
@@ -136,7 +149,7 @@ package struct FlushCoordinator {
         _ replica: inout LocalReplica
     ) {
         guard peer == context.id else {
-            _ = context.send(FlushReplyMessage(), flushID, to: peer)
+            _ = context.send(FlushReplyMessage.dropped, flushID, to: peer)
             return
         }
         guard pending[flushID]?.waiting.remove(context.id) != nil else { return }
@@ -149,13 +162,17 @@ package struct FlushCoordinator {
         _ message: FlushMessage, _ flushID: UInt64, from peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        // Ignore a flush from a member whose clock is too far ahead (rule V3).
-        guard context.clock.observe(message.limit, at: context.now.wall) else { return }
-        if message.limit.rawValue > 0 {
-            flushLocally(upTo: message.limit, flushID, for: peer, &context, &replica)
-        } else {
+        switch message {
+        case .fence(let database) where replica.hasKeys(outside: database):
+            _ = context.send(FlushReplyMessage.refused, flushID, to: peer)
+        case .fence:
             replica.flushFences.set(isRaised: true, flushID, of: peer, context)
-            _ = context.send(FlushReplyMessage(isForPhaseOne: true), flushID, to: peer)
+            _ = context.send(FlushReplyMessage.fenced, flushID, to: peer)
+        case .drop(let limit):
+            // Ignore a flush from a member whose clock is too far ahead (rule V3).
+            guard context.clock.observe(limit, at: context.now.wall) else { return }
+            flushLocally(upTo: limit, flushID, for: peer, &context, &replica)
+        case .cancel: replica.flushFences.set(isRaised: false, flushID, of: peer, context)
         }
     }
 
@@ -164,12 +181,19 @@ package struct FlushCoordinator {
         _ replica: inout LocalReplica
     ) {
         let (flushID, peer) = (envelope.request, envelope.sender)
-        guard let flush = pending[flushID], flush.limit == nil || !reply.isForPhaseOne,
+        guard let flush = pending[flushID], (flush.limit != nil) == (reply == .dropped),
             pending[flushID]?.waiting.remove(peer) != nil
         else { return }
+        guard reply != .refused else {
+            pending[flushID] = nil
+            for member in flush.asked.sorted() {
+                _ = context.send(FlushMessage.cancel, flushID, to: member)
+            }
+            return context.reply(.failure(Self.refusal), to: flush.request)
+        }
         // A member whose clock is too far ahead to be adopted may hold writes above the limit.
         let clock = HybridTimestamp(rawValue: envelope.header.clock)
-        if !reply.isForPhaseOne || context.clock.observe(clock, at: context.now.wall) {
+        if reply == .dropped || context.clock.observe(clock, at: context.now.wall) {
             pending[flushID]?.acknowledged.insert(peer)
         }
         pending[flushID]?.epoch = max(flush.epoch, envelope.header.epoch)
@@ -221,5 +245,13 @@ package struct FlushCoordinator {
             }
             advanceFlush(flushID, &context, &replica)
         }
+    }
+}
+
+extension LocalReplica {
+    /// Whether a database is given, and this replica has keys in another.
+    fileprivate func hasKeys(outside database: Int?) -> Bool {
+        guard let database else { return false }
+        return store.databaseSizes(in: Partition.all).contains { $0 != database && $1.keys > 0 }
     }
 }

@@ -501,9 +501,17 @@ extension RecordStore {
     /// Removes all records with timestamps up to `limit`, because they may have been deleted on
     /// other replicas. Returns the number removed.
     package mutating func discard(_ partition: Partition, upTo limit: HybridTimestamp) -> Int {
-        let count = removeAll(in: partition) { $0.clock <= limit }
-        if count > 0 { index.shrink(partition, segments.bases) }
-        return count
+        var (discarded, kept): ([RecordAddress], [UInt64]) = ([], [])
+        index.forEachSlot(in: partition, prefetchingFrom: segments.bases) { slot in
+            let address = RecordAddress(slot: slot.pointee)
+            let isOld = segments.bases.record(address).clock <= limit
+            if isOld { discarded.append(address) } else { kept.append(slot.pointee) }
+        }
+        guard !discarded.isEmpty else { return 0 }
+        // Few records stay, so rebuilding the index is quicker than removing the others from it.
+        index.rebuild(partition, from: kept, segments.bases)
+        for address in discarded { release(at: address) }
+        return discarded.count
     }
 
     /// Returns a lower bound on how far the stable point (the time up to which tombstones may be
@@ -548,12 +556,17 @@ extension RecordStore {
     /// Removes the record that a slot of the index points at.
     mutating func remove(_ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash) {
         let address = RecordAddress(slot: slot.pointee)
-        let record = segments.bases.record(address)
-        if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
-        versionHistory.insert(versionOf: record)
-        counters.removeFromDigest(record, in: hash.tableNumber)
-        removeFromCounters(record, hash.tableNumber)
         index.remove(slot, hash)
+        release(at: address)
+    }
+
+    /// Accounts for a record that has left the index without a successor, and frees it.
+    private mutating func release(at address: RecordAddress) {
+        let record = segments.bases.record(address)
+        if keyChanges.isActive { keyChanges.record(.removed, of: record, index.hash(of: record)) }
+        versionHistory.insert(versionOf: record)
+        counters.removeFromDigest(record, in: Int(record.partition.number))
+        removeFromCounters(record, Int(record.partition.number))
         retire(record, at: address)
     }
 }

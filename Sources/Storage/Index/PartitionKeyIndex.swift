@@ -92,7 +92,15 @@ extension KeyIndex {
         var slots: [UInt64] = []
         slots.reserveCapacity(count)
         forEachSlot(in: partition) { slots.append($0.pointee) }
-        freePages(table, bytes)
+        rebuild(partition, from: slots, bases)
+    }
+
+    /// Replaces a partition's pages by new ones that hold only these slots.
+    mutating func rebuild(
+        _ partition: Partition, from slots: [UInt64], _ bases: SegmentBaseAddresses
+    ) {
+        let table = tables + Int(partition.number)
+        freePages(table, table.pointee.bytes)
         for slot in slots {
             insert(hash(of: bases.record(RecordAddress(slot: slot))), slot, bases)
         }

@@ -62,6 +62,26 @@ struct FlushDatabaseTests {
         #expect(Self.liveKeys(cluster) == [0, 1, 1])
     }
 
+    @Test("in a cache, FLUSHDB runs as FLUSHALL if no other database has keys", arguments: [0, 1])
+    func cache(database: Int) {
+        let cluster = ThreeNodeCluster { $0.limits.eviction = .s3fifo }
+        cluster.store(Key(DatabaseKeyPrefix.prefix(database) + [97]), on: [0, 1, 2])
+        let (reply, frames) = cluster.call([["SELECT", "\(database)"], ["FLUSHDB"]])
+        #expect(reply == "+OK\r\n+OK\r\n" && frames[.flush] == 4 && frames[.keys] == nil)
+        #expect(Self.liveKeys(cluster) == [0, 0, 0])
+    }
+
+    @Test(
+        "in a cache, FLUSHDB keeps a key of another database", arguments: [[0, 1], [1, 2], [2]])
+    func cacheWithOtherDatabase(holders: [Int]) {
+        let cluster = ThreeNodeCluster { $0.limits.eviction = .s3fifo }
+        cluster.store("a", on: [0, 1, 2])
+        cluster.store("@db1/a", on: holders)
+        #expect(cluster.complete("FLUSHDB") == "+OK\r\n")
+        #expect(Self.liveKeys(cluster) == (0..<3).map { holders.contains($0) ? 1 : 0 })
+        #expect(cluster.call([["INCR", "n"]]).reply == ":1\r\n", "no fence is left")
+    }
+
     @Test("FLUSHDB fails if only a lagging owner replies, and needs no more than a quorum")
     func withoutQuorum() {
         let cluster = ThreeNodeCluster()

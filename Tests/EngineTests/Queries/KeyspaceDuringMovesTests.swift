@@ -34,21 +34,20 @@ struct KeyspaceDuringMovesTests {
         let before = test.node.context.nextID()
         #expect(cluster.call([["FLUSHALL"]]).reply == "")
         let flushIDs = before..<test.node.context.nextID()
-        func reply(isForPhaseOne: Bool) -> String {
+        func reply(_ message: FlushReplyMessage) -> String {
             for flushID in flushIDs {
                 test.change {
                     let header = $0.context.header(of: .flushReply, request: flushID)
                     let envelope = MessageEnvelope(header: header, sender: owner, deadline: nil)
-                    IncomingMessage(FlushReplyMessage(isForPhaseOne: isForPhaseOne), envelope)
-                        .deliver(to: &$0)
+                    IncomingMessage(message, envelope).deliver(to: &$0)
                 }
             }
             _ = cluster.exchange()
             return cluster.client.proceed()
         }
-        #expect(reply(isForPhaseOne: true) == "")
-        #expect(reply(isForPhaseOne: true) == "")
-        #expect(reply(isForPhaseOne: false) == "+OK\r\n")
+        #expect(reply(.fenced) == "")
+        #expect(reply(.fenced) == "")
+        #expect(reply(.dropped) == "+OK\r\n")
     }
 
     @Test("FLUSHALL reaches an owner that its coordinator did not know at first")
