@@ -110,7 +110,7 @@ sim: deps ## run the cluster simulator; make sim SEEDS=17 replays one seed
 	@Scripts/build.sh "the simulator" $(RELEASE_FLAGS) --product grepvine-sim
 	"$(RELEASED)/grepvine-sim" --seeds $(SEEDS) $(SIM_FLAGS)
 
-model: ## model-check atomic commands and partition moves with spin
+model: ## model-check atomic commands, partition moves and membership leases with spin
 	@Scripts/install-packages.sh spin gcc
 	specs/model.sh
 

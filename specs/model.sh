@@ -2,7 +2,7 @@
 # Checks the models with spin: each protocol must hold, and each variant that omits one of its rules
 # must violate an assertion. specs/README.md explains the configurations.
 #
-# Usage: specs/model.sh [atomic-commands|partition-move]
+# Usage: specs/model.sh [atomic-commands|partition-move|membership-lease]
 set -euo pipefail
 specs=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
@@ -16,8 +16,8 @@ check() {
     shift
     spin -a "${@/#/-D}" "$specs/$model" >spin.log || { cat spin.log >&2; exit 2; }
     cc -O2 -w -DSAFETY -DNOREDUCE -DMEMLIM=8192 -o pan pan.c
-    # -E: processes may stop anywhere. -w: the hash table has 2^26 slots.
-    ./pan -E -w26 >pan.log || true
+    # -E: processes may stop anywhere. -w: the hash table has 2^26 slots. -m: the depth limit.
+    ./pan -E -w26 -m2000000 >pan.log || true
     if grep -q '^pan:1: assertion violated' pan.log; then
         found=fails
     elif grep -q 'errors: 0' pan.log && ! grep -qE 'not completed|too small|MEMLIM' pan.log; then
@@ -88,11 +88,25 @@ partition_move() {
     check fails REPLICAS=3 REMOVALS=1 MOVES=0 DISPOSABLE NO_LEASE
 }
 
+membership_lease() {
+    model=membership-lease.pml
+    echo "Membership leases:"
+    check holds RESTARTS=3
+
+    echo "Variants without one rule, which must fail:"
+    check fails RESTARTS=1 GRANT_WITHOUT_VOTES
+    check fails RESTARTS=3 KEEP_AFTER_EXPIRY
+    check fails RESTARTS=0 ACCEPT_DESPITE_GRANTS
+    check fails RESTARTS=0 GRANT_AFTER_ACCEPT
+    check fails RESTARTS=1 FORGET_GRANTS
+}
+
 case "${1:-}" in
     atomic-commands) atomic_commands ;;
     partition-move) partition_move ;;
-    "") atomic_commands; partition_move ;;
-    *) echo "usage: $0 [atomic-commands|partition-move]" >&2; exit 2 ;;
+    membership-lease) membership_lease ;;
+    "") atomic_commands; partition_move; membership_lease ;;
+    *) echo "usage: $0 [atomic-commands|partition-move|membership-lease]" >&2; exit 2 ;;
 esac
 
 echo "$checked configurations, $failures unexpected results"

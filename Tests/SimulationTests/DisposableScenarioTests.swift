@@ -5,6 +5,7 @@ import Testing
 @testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
+@testable import GrepvineStorage
 
 @Suite("Scenarios in which a cache splits and heals without an operator", .long)
 struct DisposableScenarioTests {
@@ -43,6 +44,116 @@ struct DisposableScenarioTests {
         #expect(simulator.checker.violations == [])
     }
 
+    /// Writes 1 to the key, cuts off as many of its owners as make a quorum, waits until the others
+    /// have removed them, and writes 2.
+    private func removeOwners(in simulator: Simulator) throws -> (removed: [Int], others: [Int]) {
+        let known = simulator.machines[0].process?.node.topology
+        let topology = try #require(known)
+        let owners = topology.owners(of: Partition(of: "k")).prefix(topology.replicas / 2 + 1)
+        let removed = owners.compactMap { simulator.machine(of: $0)?.index }
+        let others = simulator.machines.indices.filter { !removed.contains($0) }
+        #expect(simulator.write(1, at: removed[0]))
+        _ = simulator.separate(removed)
+        simulator.awaitMembers(others.count, on: others)
+        #expect(removed.allSatisfy { simulator.machines[$0].process?.node.store.liveKeys == 0 })
+        #expect(simulator.write(2, at: others[0]))
+        return (removed, others)
+    }
+
+    @Test(
+        "a member that restarts beside the removed ones gives them no lease (M7)",
+        arguments: [(5, 3), (3, 1)])
+    func restartBesideRemoved(nodes: Int, replicas: Int) throws {
+        let simulator = cache(nodes) { $1.replicas = replicas }
+        let (removed, others) = try removeOwners(in: simulator)
+        simulator.network.heal()
+        _ = simulator.separate(removed + [others[0]])
+        simulator.restart([others[0]])
+        for _ in 0..<8 {
+            simulator.run(until: simulator.now + Simulator.second)
+            #expect(simulator.read(at: removed[0]) == "error")
+            #expect(!simulator.write(UInt8(simulator.calls.count), at: others[0]))
+        }
+        #expect(simulator.checker.violations == [])
+    }
+
+    @Test("removed members bring no value back when all the others have restarted (M7)")
+    func returnToRestartedMembers() throws {
+        let simulator = cache(5)
+        let (_, others) = try removeOwners(in: simulator)
+        simulator.restart(others)
+        simulator.network.heal()
+        simulator.awaitMembers(5, on: Array(0..<5))
+        #expect((0..<5).allSatisfy { simulator.read(at: $0) == "miss" })
+        #expect(simulator.write(3, at: 0) && simulator.checker.violations == [])
+    }
+
+    @Test("an outage of the whole network empties the cache, which heals without one member (M7)")
+    func outage() {
+        let simulator = cache(5)
+        #expect(simulator.write(1, at: 0))
+        for index in 0..<5 { _ = simulator.separate([index]) }
+        simulator.run(until: simulator.now + 8 * Simulator.second)
+        simulator.crash(4)
+        simulator.network.heal()
+        simulator.awaitMembers(4, on: Array(0..<4))
+        #expect(simulator.read(at: 0) == "miss")
+        #expect(simulator.write(2, at: 0) && simulator.checker.violations == [])
+    }
+
+    @Test("the voters accept an automatic removal only after the member's lease has ended (M7)")
+    func removalOfRunningMembers() throws {
+        let simulator = cache(5)
+        let known = simulator.machines[0].process?.node.topology
+        var draft = TopologyDraft(try #require(known))
+        for machine in simulator.machines[3...] { draft.remove(machine.id) }
+        draft.replan()
+        simulator.drive(0) { node, now in
+            node.now = now
+            node.register.propose(draft.build(), awaitsLeases: true, &node.context)
+            node.dispatchEvents()
+        }
+        // The two keep running, but must not hear of the decision.
+        simulator.run(until: simulator.now + Simulator.second)
+        _ = simulator.separate([3, 4])
+        let start = simulator.now
+        simulator.wait(until: "the removal", atMost: 20) {
+            $0.machines[0].process?.node.topology?.members.count == 3
+        }
+        let holders = simulator.machines[3...].count {
+            $0.process?.node.replica.partitions.lease.isHeld == true
+        }
+        #expect(simulator.now > start && holders == 0 && simulator.violations == [])
+    }
+
+    @Test("random splits and restarts find a lease that is renewed wrongly (M7)")
+    func findsPlantedBug() {
+        var options = SimulationOptions()
+        options.plantedBug = .renewedLease
+        let seeds = (1...3000 as ClosedRange<UInt64>).lazy.filter {
+            SimulationPlan(seed: $0).splitsCache && SimulationPlan(seed: $0).nodes == 5
+        }
+        #expect(
+            seeds.contains { seed in
+                Simulation.run(seed: seed, options: options).violations.contains {
+                    $0.contains("stale read")
+                }
+            })
+    }
+
+    @Test("a full cache evicts on all members while their memory limits differ (E1)")
+    func differentLimits() {
+        let simulator = cache(3) { $1.limits.maxMemory = $0 == 0 ? 512 << 10 : 2 << 20 }
+        simulator.run(until: simulator.now + Simulator.second)
+        for number in 0..<300 {
+            let value = Array("\(number)".utf8) + Array(repeating: 46, count: 4000)
+            #expect(
+                simulator.complete(.set(value: value, expiry: nil), on: Key("k\(number)"), .all))
+        }
+        let problem = simulator.machines[0].process?.node.health.problem
+        #expect(problem?.hasSuffix("evicts keys that they have room for") == true)
+    }
+
     @Test("owners that restart together do not recover an overwritten value (M7)")
     func restartedQuorum() {
         let simulator = cache(3) { $1.rebalance.autoRemoveAfter = .never }
@@ -51,11 +162,17 @@ struct DisposableScenarioTests {
         #expect(simulator.write(2, at: 0))
         for index in 0..<2 { simulator.crash(index) }
         simulator.apply(heal)
-        for index in 0..<2 { simulator.start(index) }
+        for index in 0..<2 {
+            simulator.start(index)
+            simulator.run(until: simulator.now + Simulator.second / 10)
+        }
         simulator.awaitMembers(3, on: [0, 1, 2])
         simulator.wait(until: "the owners to agree", atMost: 30) { $0.quiescenceBlocker() == nil }
         #expect([0, 1, 2].map(simulator.read) == ["miss", "miss", "miss"])
         #expect(simulator.write(3, at: 2) && simulator.violations == [])
+        // With one limit for both restarts, the third owner follows each partition's reset once.
+        let resets = simulator.machines[2].process?.node.metrics.tombstoneGC.partitionResets
+        #expect(resets ?? .max <= Partition.count)
     }
 
     @Test("with the quorum any, both sides continue, and the larger one keeps its data")
@@ -116,15 +233,25 @@ extension Simulator {
         return block(side.flatMap { one in others.flatMap { [(one, $0), ($0, one)] } })
     }
 
-    private func complete(_ kind: HistoryChecker.Kind, at index: Int) {
-        call(.init(kind, "k", .quorum, usesMinVersion: false), of: 0, at: machines[index])
-        wait(until: "a reply", atMost: 10) { $0.calls.allSatisfy(\.isOver) }
+    fileprivate func restart(_ indexes: [Int]) {
+        for index in indexes { crash(index) }
+        for index in indexes { start(index) }
+    }
+
+    /// Runs an operation, and returns whether it has succeeded.
+    @discardableResult
+    fileprivate func complete(
+        _ kind: HistoryChecker.Kind, on key: Key = "k", _ level: Consistency = .quorum,
+        at index: Int = 0
+    ) -> Bool {
+        let (before, end) = (checker.succeeded, now + 10 * Self.second)
+        call(.init(kind, key, level, usesMinVersion: false), of: 0, at: machines[index])
+        while now < end, calls.last?.isOver == false { run(until: now + Self.second / 100) }
+        return checker.succeeded > before
     }
 
     fileprivate func write(_ value: UInt8, at index: Int) -> Bool {
-        let before = checker.succeeded
         complete(.set(value: [value], expiry: nil), at: index)
-        return checker.succeeded > before
     }
 
     fileprivate func read(at index: Int) -> String {

@@ -165,15 +165,10 @@ struct IncomingMessage {
             node.antiEntropy.handleBehind(
                 try decode(ReplicaBehindMessage.self), &node.context, &node.replica)
         case .memberReport: try deliverMemberReport(to: &node)
-        case .clock:
-            _ = try decode(ClockMessage.self)
-            node.reporter.sendReport(to: sender, &node.context, node.replica)
-            node.clockSync.onClock(request, to: sender, &node.context)
+        case .clock: try deliverClockRequest(to: &node)
         case .clockReply:
             node.clockSync.onClockReply(
-                try decode(ClockReplyMessage.self), to: request,
-                timestamp: HybridTimestamp(rawValue: envelope.header.clock), from: sender,
-                &node.context, &node.replica)
+                try decode(ClockReplyMessage.self), envelope, &node.context, &node.replica)
         case .prepare:
             guard let (promise, key) = PaxosPrepareMessage.decode(body) else { throw Malformed() }
             node.replica.receiveRead(
@@ -360,9 +355,18 @@ struct IncomingMessage {
 
     private func deliverPull(to node: inout Node) throws(Malformed) {
         let message = try decode(RecoveryPullMessage.self)
-        guard let reply = node.replica.handlePull(message, epoch: epoch, &node.context)
-        else { return }
+        let limit = node.recovery.limitOfLostWrites(&node.context)
+        let reply = node.replica.handlePull(message, epoch: epoch, resetLimit: limit, &node.context)
+        guard let reply else { return }
         _ = node.context.send(.pullReply, request, reply, to: sender)
+    }
+
+    /// Answers the request that every peer sends once a second, with all periodic reports.
+    private func deliverClockRequest(to node: inout Node) throws(Malformed) {
+        _ = try decode(ClockMessage.self)
+        node.reporter.sendReport(to: sender, &node.context, node.replica)
+        let grantsLease = node.register.grantLease(to: sender, node.context)
+        node.clockSync.onClock(request, to: sender, grantsLease: grantsLease, &node.context)
     }
 
     private func deliverMembership(to node: inout Node) throws(Malformed) {

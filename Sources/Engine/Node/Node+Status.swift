@@ -51,8 +51,8 @@ extension Node {
         guard let topology = context.topology else { return notReadyFailure.message }
         if isStopping { return "the node is stopping" }
         if let problem = splitBrain.problem { return problem }
-        if replica.partitions.lease.isExpired {
-            return "cut off from a majority of the council, which may have removed this node"
+        if !replica.partitions.lease.isHeld {
+            return "waiting for a majority of the council, which may have removed this node"
         }
         if topology.plan != nil, topology.member(id)?.state == .joining,
             case let count = topology.incomingPartitions(of: id), count > 0

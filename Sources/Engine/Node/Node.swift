@@ -293,6 +293,8 @@ package struct Node: ~Copyable {
         case .dataLost:
             recovery.resume(&context, replica)
             formation.updateMetadata(&context, replica)
+        case .leaseChanged:
+            if !configuration.plantedBugs.contains(.renewedLease) { forgetRecords() }
         case .partitionReset(let partition):
             recovery.cancelPulls(PartitionSet([partition]))
             recovery.resume(&context, replica)
@@ -572,7 +574,6 @@ extension Node {
         // still processed.
         _ = context.clock.observe(HybridTimestamp(rawValue: header.clock), at: context.now.wall)
         if let epoch = context.topology?.epoch, header.epoch > epoch {
-            replica.partitions.lease.observe(epoch: header.epoch)
             formation.pullTopology(from: peer, &context)
         }
         let deadline =
@@ -755,7 +756,7 @@ extension Node {
         keyspaceQueries.recordMasters(of: changed, context, replica)
         writes.fallBack(in: changed, &context)
         for peer in context.peers.all { peer.outbox.closeFrame() }
-        if old != nil { register.adopt(&context) }
+        register.adopt(new, &context)
         formation.adopt(new, &context, &replica)
         // Peers get the topology before any request that was routed by it (rule M1).
         let message = TopologyMessage(new).encoded()
@@ -769,6 +770,8 @@ extension Node {
         for partition in emptied { journalService.raiseFloor(of: partition, context) }
         if !emptied.isEmpty { tracker.invalidateAll() }
         context.applySettings(of: new, after: old, &replica)
+        replica.partitions.lease.adopt(new, after: old, &context)
+        if !replica.partitions.lease.isHeld { clockSync.pollSoon() }
         recovery.adopt(new, after: old, changed: changed, &context, &replica)
         rebalancer.adopt(new, after: old, &context)
         reroute(changed)
@@ -881,6 +884,14 @@ extension Node {
         return report.obstacles
     }
 
+    /// Gives up the records, and the hints and cached keys that stem from them (rule M7).
+    private mutating func forgetRecords() {
+        recovery.startForLease(&context, &replica)
+        handoff = HintedHandoff(seed: context.nextID())
+        for partition in Partition.all { journalService.raiseFloor(of: partition, context) }
+        tracker.invalidateAll()
+    }
+
     /// Periodic work for moves and for changes of the topology.
     private mutating func tickRebalancing() {
         rebalancer.measureLoad(lastServed: antiEntropy.lastServed, &context)
@@ -912,7 +923,9 @@ extension Node {
         rebalancer.wake(reporting: RebalanceReport(flags, context, replica), &context)
         defer { access.changes.confirm(by: rebalancer.reports, &context) }
         guard register.isIdle(context), let next = rebalancer.nextTopology(&context) else { return }
-        guard next.epoch != context.epoch + 1 else { return register.propose(next, &context) }
+        guard next.epoch != context.epoch + 1 else {
+            return register.propose(next, awaitsLeases: rebalancer.awaitsLeases, &context)
+        }
         context.log(.warning, "council-bypassed", ["epoch": .count(Int(clamping: next.epoch))])
         adopt(next)
     }

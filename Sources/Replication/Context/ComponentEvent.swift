@@ -17,6 +17,8 @@ package enum ComponentEvent {
     case peerDeleted(NodeID)
     /// This node has lost data that it had acknowledged.
     case dataLost
+    /// This node has lost its `MembershipLease`, or has got a new one.
+    case leaseChanged
     /// This node discarded its old records of a partition, because the other owners advanced the
     /// purge horizon (the timestamp up to which tombstone GC blocks writes) without it.
     case partitionReset(Partition)

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Requests a peer's wall-clock time and cluster time.
+/// Requests a peer's wall-clock time and cluster time, and an extension of the `MembershipLease`.
 package struct ClockMessage: EmptyMessage {
 
     package init() {}
@@ -16,6 +16,7 @@ package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
     var reading: ClusterTime.ClockReading
     var majorityRoundTrip: Duration?
     var isDistant = false
+    var grantsLease = false
 
     private static let size = 40
 
@@ -25,7 +26,7 @@ package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
         body.write(UInt64(reading.clusterTime == nil ? 0 : 1))
         body.write(UInt64(bitPattern: reading.clusterTime?.milliseconds ?? 0))
         body.write(majorityRoundTrip.map { UInt64(max(0, $0.wholeNanoseconds)) } ?? .max)
-        body.write(UInt64(isDistant ? 1 : 0))
+        body.write(UInt64(isDistant ? 1 : 0) | (grantsLease ? 2 : 0))
         return body.bytes
     }
 
@@ -38,6 +39,6 @@ package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
             wall: times[0], clusterTime: body.word(at: 8) == 1 ? times[1] : nil)
         // The bound keeps multiples of the time from overflowing.
         majorityRoundTrip = body.word(at: 24) < 1 << 50 ? .nanoseconds(body.word(at: 24)) : nil
-        isDistant = body.word(at: 32) == 1
+        (isDistant, grantsLease) = (body.word(at: 32) & 1 != 0, body.word(at: 32) & 2 != 0)
     }
 }

@@ -1,5 +1,6 @@
 package import GrepvineDistCore
 import GrepvineGossip
+import GrepvineTransport
 
 /// Compares this node's wall clock with those of the other members.
 package struct ClockSkewMonitor {
@@ -13,6 +14,9 @@ package struct ClockSkewMonitor {
     var pending: [NodeID: [(number: UInt64, at: Instant)]] = [:]
 
     package init() {}
+
+    /// Asks all peers again at the next `wake`.
+    package mutating func pollSoon() { nextPoll = .start }
 }
 
 /// Members follow the time of the majority, so the cluster tolerates a wrong clock
@@ -96,24 +100,30 @@ extension ClockSkewMonitor {
         }
     }
 
-    package mutating func onClock(_ request: UInt64, to peer: NodeID, _ context: inout NodeContext)
-    {
+    package func onClock(
+        _ request: UInt64, to peer: NodeID, grantsLease: Bool, _ context: inout NodeContext
+    ) {
         var message = ClockReplyMessage(context.time.reading(at: context.now.instant))
+        message.grantsLease = grantsLease
         message.majorityRoundTrip = context.distance.roundTrip
         message.isDistant = context.distance.isDistant
         _ = context.send(message, request, to: peer)
     }
 
     package mutating func onClockReply(
-        _ message: ClockReplyMessage, to requestID: UInt64, timestamp: HybridTimestamp,
-        from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ message: ClockReplyMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
+        let (peer, requestID) = (envelope.sender, envelope.request)
         guard let index = self.pending[peer]?.firstIndex(where: { $0.number == requestID }),
             let pending = self.pending[peer]?[index]
         else { return }
         self.pending[peer]?.removeFirst(index + 1)
         context.recordAnswer(from: peer, sentAt: pending.at)
+        // A later topology may have another council, and other owners.
+        if message.grantsLease, envelope.header.epoch <= context.epoch {
+            replica.partitions.lease.renew(by: peer, requestedAt: pending.at)
+        }
         context.distance.record(
             context.now.instant - pending.at, of: peer, reporting: message.majorityRoundTrip)
         if let position = context.peers.position(of: peer) {
@@ -122,7 +132,7 @@ extension ClockSkewMonitor {
         // A starting node also advances its hybrid logical clock to the peer's: if all wall clocks
         // were once ahead, existing versions may be later than the cluster time.
         if !context.time.isKnown, message.reading.clusterTime != nil {
-            context.clock.advance(timestamp)
+            context.clock.advance(HybridTimestamp(rawValue: envelope.header.clock))
         }
         context.time.recordReading(
             message.reading, of: peer, sentAt: pending.at, at: context.now.instant)

@@ -28,8 +28,9 @@ package struct PartitionStates {
         !isSuspended && recovery?.isInSync(owned) ?? false
     }
 
-    /// Whether no partition counts towards quorums, although the records are intact.
-    var isSuspended: Bool { waitsForTime || lease.isExpired }
+    /// Whether no partition counts towards quorums, not even one that has no other owner to recover
+    /// from.
+    var isSuspended: Bool { waitsForTime || !lease.isHeld }
 
     /// Whether the partition is being copied from other owners.
     func isRecovering(_ partition: Partition) -> Bool { recovery?.isInSync(partition) == false }

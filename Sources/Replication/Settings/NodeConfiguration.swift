@@ -205,6 +205,9 @@ public struct NodeConfiguration: Sendable {
         case forgottenRemovals
         /// Automatic removal counts the time in which the judging node was cut off.
         case countedIsolation
+        /// Any member's answer renews a membership lease, and an expired one keeps its records
+        /// (violates M7).
+        case renewedLease
         /// A deadline passes although the link is still delivering the reply (violates A4).
         case fixedDeadlines
         /// Recovery gets no more memory than ordinary writes (violates R5).

@@ -20,6 +20,7 @@ package struct TopologyRegister {
 
     private var round: Round?
     private var highestBallot = Version.zero
+    private var leases = LeaseGrants()
     /// No round starts before this time, so that competing proposers take turns.
     private var backoffEnd = Instant.start
     /// The range of that random delay. It must outgrow a round on slow links, or proposers would
@@ -38,10 +39,17 @@ package struct TopologyRegister {
     }
 
     /// Abandons the round for the epoch that has just been decided, and clears the votes for it.
-    package mutating func adopt(_ context: inout NodeContext) {
+    package mutating func adopt(_ new: Topology, _ context: inout NodeContext) {
+        leases.adopt(new, now: context.now.instant)
+        guard context.topology != nil else { return }
         (round, highestBallot, acceptedSince, backoffEnd) = (nil, .zero, nil, .start)
         backoff.reset()
         if context.votes != nil { context.votes = RegisterVotes() }
+    }
+
+    /// Returns whether this node extends the membership lease of a member that has asked for it.
+    package mutating func grantLease(to member: NodeID, _ context: borrowing NodeContext) -> Bool {
+        leases.grant(to: member, context)
     }
 
     /// Stops voting until the register has been read, because a previous boot went further than
@@ -71,14 +79,20 @@ package struct TopologyRegister {
 
     /// Proposes the topology of the next epoch. If the council decides on it or on another one,
     /// `ComponentEvent.topologyDecided` follows.
-    package mutating func propose(_ topology: Topology?, _ context: inout NodeContext) {
+    ///
+    /// - Parameter awaitsLeases: Whether it removes members that may still be running.
+    package mutating func propose(
+        _ topology: Topology?, awaitsLeases: Bool = false, _ context: inout NodeContext
+    ) {
         let number = max(highestBallot, context.votes?.promised ?? .zero).clock.rawValue &+ 1
         highestBallot = Version(
             clock: HybridTimestamp(rawValue: number),
             origin: NodeContext.origin(context.id, context.bootEpoch))
         var votes = RegisterVotes()
         votes.promised = highestBallot
-        start(RegisterRequest(.prepare, votes), wanted: topology, &context)
+        var request = RegisterRequest(.prepare, votes)
+        request.awaitsLeases = awaitsLeases
+        start(request, wanted: topology, &context)
     }
 
     private mutating func start(
@@ -100,7 +114,7 @@ package struct TopologyRegister {
     }
 
     /// Handles a request as an acceptor.
-    package func handleRequest(
+    package mutating func handleRequest(
         _ request: RegisterRequest, _ envelope: MessageEnvelope, _ context: inout NodeContext
     ) {
         let epoch = envelope.header.epoch
@@ -111,6 +125,11 @@ package struct TopologyRegister {
             guard request.phase == .read else { return }
             votes = context.topologyVerifiedAt == nil ? nil : votes.map { _ in RegisterVotes() }
         } else if let promised = votes?.promised, promised <= request.votes.promised {
+            if request.awaitsLeases, let next = request.votes.accepted?.topology,
+                !leases.revoke(outside: next, context)
+            {
+                return
+            }
             votes?.merge(request.votes)
             if votes != context.votes {
                 context.votes = votes
@@ -171,6 +190,8 @@ package struct TopologyRegister {
         }
         var next = current
         next.request.phase = .accept
+        // The reason for another node's proposal is unknown.
+        if accepted != nil { next.request.awaitsLeases = true }
         next.request.votes.accepted = RegisterVotes.Proposal(
             ballot: current.request.votes.promised, topology: topology)
         (next.id, next.replies) = (context.nextID(), [:])

@@ -47,6 +47,8 @@ package struct Rebalancer {
     /// The kinds of refusal that were logged since the last plan began.
     private var loggedRefusals: Set<Failure.Code> = []
     private var autoRemoval = AutoRemovalTimer()
+    /// Whether the latest result of `nextTopology` removes members that may still be running.
+    package private(set) var awaitsLeases = false
     /// Whether this node is shutting down, and leaves the cluster first if it can.
     package var isStopping = false
     /// Whether the node was started again before the leave of its previous boot had finished.
@@ -213,6 +215,7 @@ package struct Rebalancer {
 
     /// Returns the topology to propose, if there is one.
     package mutating func nextTopology(_ context: inout NodeContext) -> Topology? {
+        awaitsLeases = false
         guard let topology = context.topology else { return nil }
         let successors = topology.council + topology.members.map(\.id)
         let isFirst = !hasLeft && successors.first { context.isReachable($0) } == context.id
@@ -269,6 +272,7 @@ package struct Rebalancer {
         if let delay = settings.autoRemoveAfter.duration(isDisposable: view.isDisposable) {
             let overdue =
                 autoRemoval.hasRun(for: delay) ? view.removableMembers(downFor: delay) : []
+            awaitsLeases = !overdue.isEmpty && view.membersDelayingLeave.isEmpty
             let names = (overdue + view.membersDelayingLeave).map(view.name)
             if !names.isEmpty { changes.append(.remove(names, force: view.isDisposable)) }
         }

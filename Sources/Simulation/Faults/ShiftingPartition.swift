@@ -13,31 +13,35 @@ struct ShiftingPartition {
 }
 
 extension Simulator {
-    /// Changes the sides, may restart some machines, and schedules the next change.
+    /// Splits a whole network, heals a split one, or moves one machine to the other side. Machines
+    /// may restart at that moment. The next change often comes after the removal delay.
     func shiftPartition() {
         guard areFaultsEnabled else { return }
-        let longest = ShiftingPartition.autoRemoveAfter.wholeNanoseconds * random.pick([1, 4, 4])
-        queue.add(.shiftPartition, at: now + Int64.random(in: 0...longest, using: &random))
-        let old = shiftingPartition.side
-        let side = nextSide(after: old)
+        let delay = ShiftingPartition.autoRemoveAfter.wholeNanoseconds
+        let range = random.oneIn(4) ? 0...delay : delay...3 * delay
+        queue.add(.shiftPartition, at: now + Int64.random(in: range, using: &random))
+        var side = shiftingPartition.side
+        let shuffled = machines.indices.shuffled(using: &random)
+        let restarted: [Int]
+        if side.isEmpty {
+            side = Set(shuffled.prefix(machines.count / 2))
+            restarted = random.oneIn(6) ? [random.pick(shuffled)] : []
+        } else if random.oneIn(2) || side.count == machines.count - 1 {
+            restarted = random.oneIn(2) ? shuffled.filter { !side.contains($0) } : []
+            side = []
+        } else {
+            side.formSymmetricDifference([shuffled[0]])
+            restarted = random.oneIn(3) ? [] : [shuffled[0]]
+        }
         let others = machines.indices.filter { !side.contains($0) }
         log { "partition: \(side.sorted()) | \(others)" }
         apply(shiftingPartition.healAction)
         let links = side.sorted().flatMap { one in others.flatMap { [(one, $0), ($0, one)] } }
         shiftingPartition = ShiftingPartition(side: side, healAction: block(links))
-        let groups = [[], [], side.symmetricDifference(old).sorted(), others, [random.pick(others)]]
-        for index in random.pick(groups) {
+        for index in restarted {
             count("restart in a split cache")
             crash(index)
             start(index)
         }
-    }
-
-    /// Splits a whole network. Otherwise heals it, or moves one machine to the other side.
-    private func nextSide(after side: Set<Int>) -> Set<Int> {
-        let shuffled = machines.indices.shuffled(using: &random)
-        guard !side.isEmpty else { return Set(shuffled.prefix(machines.count / 2)) }
-        let next = side.symmetricDifference([shuffled[0]])
-        return random.oneIn(3) || next.count == machines.count ? [] : next
     }
 }

@@ -16,10 +16,9 @@ struct ClockSyncTests {
             ClusterTime.ClockReading(wall: test.now.wall, clusterTime: test.now.wall))
         func skewAfterReply(to number: UInt64) -> Duration? {
             test.change {
-                $0.clockSync.onClockReply(
-                    early, to: number, timestamp: HybridTimestamp(rawValue: 0), from: peer,
-                    &$0.context,
-                    &$0.replica)
+                let header = $0.context.header(of: .clockReply, request: number)
+                let envelope = MessageEnvelope(header: header, sender: peer, deadline: nil)
+                $0.clockSync.onClockReply(early, envelope, &$0.context, &$0.replica)
                 return $0.context.time.skew(of: peer)
             }
         }

@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineStorage
 
 /// The source's side of copying a partition, for recovery or for a move.
@@ -8,7 +8,8 @@ extension LocalReplica {
     /// Serves one page of a partition. Returns the encoded reply, or nil if the peer must ask again
     /// after its timeout.
     package mutating func handlePull(
-        _ request: RecoveryPullMessage, epoch: UInt64, _ context: inout NodeContext
+        _ request: RecoveryPullMessage, epoch: UInt64, resetLimit: HybridTimestamp? = nil,
+        _ context: inout NodeContext
     ) -> [UInt8]? {
         let partition = request.partition
         guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition) else {
@@ -30,7 +31,7 @@ extension LocalReplica {
         var reply = RecoveryPullReplyMessage(
             .page, isRecovering: state(of: partition, context).isRecovering,
             horizon: horizons[partition])
-        reply.isServingClients = context.isServingClients
+        (reply.isServingClients, reply.resetLimit) = (context.isServingClients, resetLimit)
         reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty
         if request.cursor == 0, isDraining(for: request, context) {
             reply.status = .draining

@@ -87,7 +87,7 @@ struct EvictionList {
     static let maxEntries = 16_384
 }
 
-/// One page of a partition, in reply to `RecoveryPullMessage`. The body is a 56-byte header, 16
+/// One page of a partition, in reply to `RecoveryPullMessage`. The body is a 64-byte header, 16
 /// bytes per eviction entry (final reply only), the skipped keys, and the concatenated records in
 /// their storage encoding. In the header's second word, bit 0 means that another page follows,
 /// bit 1 that the sender is recovering, bit 2 that it serves clients, bit 3 that it withholds
@@ -120,8 +120,10 @@ struct RecoveryPullReplyMessage {
     /// The hashes of the keys that were left out for their fingerprints. Only a node that has
     /// evicted lists them, because the receiver then drops the old records that the sender lacks.
     var skippedKeys: [UInt64] = []
+    /// The sender's `ReplicaRecovery.limitOfLostWrites`.
+    var resetLimit: HybridTimestamp?
 
-    static let size = 56
+    static let size = 64
 
     func encoded(with records: [UInt8] = []) -> [UInt8] {
         var body = ByteWriter(capacity: Self.size + records.count)
@@ -133,6 +135,7 @@ struct RecoveryPullReplyMessage {
         body.write(horizon)
         body.write(evictions.floor.rawValue)
         body.write(UInt64(evictions.entries.count))
+        body.write(resetLimit?.rawValue ?? 0)
         for (name, clock) in evictions.entries {
             body.write(name)
             body.write(clock.rawValue)
@@ -173,6 +176,9 @@ struct RecoveryPullReplyMessage {
             evictions: evictions)
         message.isServingClients = body.word(at: 8) & 4 == 4
         message.withholdsRoots = body.word(at: 8) & 8 == 8
+        if body.word(at: 56) > 0 {
+            message.resetLimit = HybridTimestamp(rawValue: body.word(at: 56))
+        }
         message.skippedKeys = stride(from: start, to: end, by: 8).map { body.word(at: $0) }
         return (message, UnsafeRawBufferPointer(rebasing: body[end...]))
     }

@@ -16,13 +16,14 @@ package struct ReplicaRecovery {
     /// a write acknowledged by that boot can still complete by reaching another owner late. Earlier
     /// copies are kept, but only a copy started after this time proves that nothing is missing
     /// (rule R5, docs/design/replication.md).
-    let previousBootDeadline: Instant
+    private(set) var previousBootDeadline: Instant
     /// Whether each peer was in sync at its first reply. Later replies do not show whether data
     /// survived, because peers that all lost their data recover from each other.
     private var peerWasInSync: [NodeID: Bool] = [:]
     /// When the recovery of all partitions began; nil once it has ended.
     private var restartedAt: Instant?
-    /// A timestamp above the writes that were lost in that restart, once a reset has needed one.
+    /// A timestamp above the writes that were lost in that restart, and in those of the peers that
+    /// are recovering too; nil until it is needed.
     private var resetLimit: HybridTimestamp?
     private(set) var queue: [PullTask] = []
     private var queued: Set<PullTask> = []
@@ -172,6 +173,21 @@ extension ReplicaRecovery {
         context.log(.error, "records-missing", ["seen_by": .text(name), "hint": .text(hint)])
         replica.startHistoryAfterRestart(context)
         start(&context, &replica)
+    }
+
+    /// Drops all records and recovers as after a restart, when the membership lease ends and when a
+    /// new one begins. The node cannot know what the others have done in between (rule M7).
+    package mutating func startForLease(_ context: inout NodeContext, _ replica: inout LocalReplica)
+    {
+        if !replica.partitions.lease.isHeld {
+            let timeouts = context.timeouts
+            previousBootDeadline = context.now.instant + timeouts.operation + timeouts.retry
+        }
+        cancelPulls(PartitionSet(Partition.all))
+        for partition in Partition.all { _ = replica.drop(partition) }
+        replica.startHistoryAfterRestart(context)
+        start(&context, &replica)
+        context.events.append(.metadataChanged)
     }
 
     /// Applies a new topology, and starts recovery if the node has lost data or gained partitions.
@@ -340,6 +356,12 @@ extension ReplicaRecovery {
             nextRetry = min(nextRetry, context.now.instant + context.timeouts.retry)
         } else {
             recordPeerState(peer, isPeerInSync: !message.isRecovering)
+            if let limit = message.resetLimit, context.time.isKnown,
+                let own = limitOfLostWrites(&context),
+                context.clock.observe(limit, at: context.now.wall)
+            {
+                resetLimit = max(own, limit)
+            }
         }
         // The horizon stands for purged deletes, so a copy that cannot adopt it is incomplete.
         if !context.clock.observe(message.horizon.limit, at: context.now.wall) {
@@ -471,16 +493,25 @@ extension ReplicaRecovery {
         context.events.append(.metadataChanged)
     }
 
+    /// Returns the timestamp up to which a disposable member would reset a partition; nil unless it
+    /// is recovering from a restart. Owners that restart together agree on the latest, because each
+    /// further limit would make all of them recover again.
+    package mutating func limitOfLostWrites(_ context: inout NodeContext) -> HybridTimestamp? {
+        guard let restartedAt, context.areMembersDisposable else { return nil }
+        let time = context.now.wall + (restartedAt - context.now.instant) + VersionClock.tolerance
+        let limit = resetLimit ?? HybridTimestamp(time).partialLimit(round: context.nextID())
+        // Until the cluster time is known, the limit comes from a clock that may be wrong.
+        if context.time.isKnown { resetLimit = limit }
+        return limit
+    }
+
     /// Gives up a cache's older records after a quorum of their owners has restarted, because the
     /// copies may be stale (rule M7). The other owners follow as after a missed flush (rule T5).
     private mutating func resetIfDisposable(
         _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let restartedAt, context.areMembersDisposable else { return }
-        let time = context.now.wall + (restartedAt - context.now.instant) + VersionClock.tolerance
-        let limit = resetLimit ?? HybridTimestamp(time).partialLimit(round: context.nextID())
-        resetLimit = limit
-        guard replica.horizons[partition].stable < limit else { return }
+        guard let limit = limitOfLostWrites(&context), replica.horizons[partition].stable < limit
+        else { return }
         replica.reset(partition, upTo: limit)
         context.markDirty(partition)
         context.metrics.rebalance.resetPartitions += 1
