@@ -726,6 +726,8 @@ extension Server {
             markDirty(session)
         case .listClients(let filter, let id): listClients(filter, to: id)
         case .disconnect(let filter, let id): disconnect(filter, for: id)
+        case .closeSubscriber(let client):
+            if let session = sessions[client] { closeSession(session) }
         case .datagram(let bytes, let address): sendDatagram(bytes, to: address)
         case .keyring(let effect): perform(effect)
         case .peers(let peers): updatePeers(peers)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 
 @testable import GrepvineEngine
 @testable import GrepvineQueries
@@ -64,6 +65,22 @@ extension MessageKind {
                 RegisterRequest(.read).encoded(), RegisterRequest(.prepare, promise).encoded(),
             ]
         ) { RegisterRequest(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "flush",
+            samples: [
+                FlushMessage.fence(onlyDatabase: nil), .fence(onlyDatabase: 3), .cancel,
+                .drop(upTo: HybridTimestamp(rawValue: 7)),
+            ].map { $0.encoded() }
+        ) { FlushMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "pubSubStatus",
+            samples: [
+                PubSubStatusMessage(
+                    position: PublicationPosition(stream: 1, messages: 2, keyEventLosses: 3),
+                    filter: .writes
+                ).encoded()
+            ]
+        ) { PubSubStatusMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "jobNotice",
             samples: [[], [.init(version: promise.promised, original: .zero)]].map {

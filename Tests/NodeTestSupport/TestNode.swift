@@ -158,6 +158,8 @@ final class TestRedisClient {
     private var output = IOBuffer()
     /// The time that the node seems to need from its latest event to the write of the replies.
     var writeDelay = Duration.zero
+    /// Whether the node has closed the connection because it may have missed messages.
+    private(set) var isClosed = false
 
     init(_ test: TestNode, id: UInt64 = 9) {
         self.test = test
@@ -226,6 +228,7 @@ final class TestRedisClient {
             session.deliver(message, test.node.context.budget.shared, output: &output)
         case .invalidation(let message, let client) where client == session.id:
             session.deliver(message, output: &output)
+        case .closeSubscriber(session.id): isClosed = true
         case .monitorLine(let line, _): lines.append(String(decoding: line, as: UTF8.self))
         case .listKeys(let selection, let id):
             session.scanKeys(selection, for: id.number, node: &test.node)

@@ -13,9 +13,9 @@ public struct GrepvineMessage: Hashable, Sendable {
 
 /// The messages of some Pub/Sub channels, from any client of any node. Iterate over it once.
 ///
-/// Delivery is at most once. The subscription ends when it is released, when its iteration is
-/// cancelled, or with an error that says that messages may have been missed: `disconnected` if its
-/// node has gone, or `overloaded` if 32 MiB of messages have waited for the reader.
+/// The subscription delivers every message, or throws an error: `disconnected` if its node has gone
+/// or may have missed a message from another node, or `overloaded` if 32 MiB of messages have
+/// waited for the reader. It also ends when it is released, or when its iteration is cancelled.
 public final class GrepvineSubscription: AsyncSequence, Sendable {
     private let client: Client
     private let stream: UInt32

@@ -191,8 +191,10 @@ struct IncomingMessage {
                 try decode(FlushReplyMessage.self), envelope, &node.context, &node.replica)
         case .publish:
             node.pubSub.onPublish(
-                try decode(PublishMessage.self), request, from: sender, &node.context, &node.replica
-            )
+                try decode(PublishMessage.self), request, from: sender, &node.context)
+        case .pubSubStatus:
+            node.pubSub.onStatus(
+                try decode(PubSubStatusMessage.self), from: sender, &node.context, &node.replica)
         case .publishReply:
             node.pubSub.onPublishReply(
                 try decode(PublishReplyMessage.self), request, from: sender, &node.context)
@@ -365,6 +367,7 @@ struct IncomingMessage {
     private func deliverClockRequest(to node: inout Node) throws(Malformed) {
         _ = try decode(ClockMessage.self)
         node.reporter.sendReport(to: sender, &node.context, node.replica)
+        node.pubSub.sendStatus(to: sender, &node.context)
         let grantsLease = node.register.grantLease(to: sender, node.context)
         node.clockSync.onClock(request, to: sender, grantsLease: grantsLease, &node.context)
     }

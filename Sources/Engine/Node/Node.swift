@@ -44,7 +44,7 @@ package struct Node: ~Copyable {
     /// Coordinates FLUSHALL.
     var flushes = FlushCoordinator()
     /// Delivers Pub/Sub messages and keyspace notifications.
-    package var pubSub = PubSub()
+    package var pubSub: PubSub
     /// The two sides of client-side caching: for this node's clients, and as an owner (rule I2).
     var tracker = KeyTracker()
     var holders = HolderTable()
@@ -143,6 +143,7 @@ package struct Node: ~Copyable {
         atomicCommands = AtomicCommandCoordinator(seed: firstID)
         reads = ReadPath(firstID: firstID, now: now.instant)
         handoff = HintedHandoff(seed: firstID)
+        pubSub = PubSub(stream: firstID)
         antiEntropy = AntiEntropy(
             random: SeededGenerator(seed: firstID ^ 0x5eed), settings: configuration.repair,
             now: now.instant)
@@ -515,8 +516,7 @@ extension Node {
         distributeChanges()
         holders.tick(context, &replica)
         tracker.tick(&context)
-        pubSub.expirePolls(&context)
-        pubSub.publishKeyEvents(&context, &replica)
+        pubSub.tick(&context, &replica)
         dispatchEvents()
         antiEntropy.expireExchanges(&context, replica)
         tombstoneGC.handleRoundTimeouts(&context, &replica)
@@ -615,7 +615,7 @@ extension Node {
         rebalancer.linkUp(peer, &context)
         clockSync.linkUp(peer, &context)
         keyring.linkUp(peer, &context)
-        pubSub.linkUp(peer, &context)
+        pubSub.sendStatus(to: peer, &context)
         jobs.linkUp(peer, &context)
         context.gossip.linkChanged(to: peer, isUp: true, now: context.now.instant)
         formation.linkUp(peer, &context)
@@ -750,9 +750,8 @@ extension Node {
         guard !configuration.staysOut, formation.accepts(new, &context) else { return }
         let old = context.topology
         let changed = old.map(new.partitionsChanged) ?? PartitionSet()
-        // The masters of the old topology publish the events that were collected under it.
+        // The masters of the old topology publish the events that were stored under it.
         distributeChanges()
-        pubSub.publishKeyEvents(&context, &replica)
         keyspaceQueries.recordMasters(of: changed, context, replica)
         writes.fallBack(in: changed, &context)
         for peer in context.peers.all { peer.outbox.closeFrame() }
@@ -775,6 +774,7 @@ extension Node {
         recovery.adopt(new, after: old, changed: changed, &context, &replica)
         rebalancer.adopt(new, after: old, &context)
         reroute(changed)
+        pubSub.publishKeyEvents(&context, replica)
         access.adopt(new, after: old, &context)
         formation.updateMetadata(&context, replica)
         reporter.broadcastIfChanged(&context, replica)

@@ -121,6 +121,8 @@ package enum NodeEffect {
     case resume(UInt64)
     /// Decodes a value for a read, off the node's thread, and replies with the result.
     indirect case decode(@Sendable () -> Response, RequestID)
+    /// Closes the connection of a subscriber that may have missed messages.
+    case closeSubscriber(UInt64)
     /// Has every client connection revalidate its caller, because users or tokens have changed.
     case accessChanged
     /// Stops the node immediately with the given reason.

@@ -71,6 +71,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// A Pub/Sub message, and the number of subscribers that received it.
     case publish = 76
     case publishReply = 77
+    /// The number of messages that a node has published, and the keyspace events that it wants.
+    case pubSubStatus = 129
     /// A batch of fast-path writes in their storage encoding, and the IDs of the accepted ones.
     case writeBatch = 78
     case writeBatchReply = 79

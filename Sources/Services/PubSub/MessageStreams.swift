@@ -12,7 +12,8 @@ struct MessageStreams {
         let nameBytes: Int
         var messages: ArraySlice<PublishedMessage> = []
         var bytes = 0
-        var hasOverflowed = false
+        /// The reason why the stream has missed messages, and gets no more.
+        var failure: Failure?
         var poll: (request: RequestID, deadline: Instant)?
     }
 
@@ -74,7 +75,7 @@ struct MessageStreams {
         guard let number = UInt32(exactly: .max - subscriber), streams[number] != nil else {
             return false
         }
-        if streams[number]?.hasOverflowed == true { return true }
+        if streams[number]?.failure != nil { return true }
         if let scope = streams[number]?.scope,
             let key = PubSub.notifiedKey(channel: message.channel, payload: message.payload),
             !scope.contains(key)
@@ -83,11 +84,24 @@ struct MessageStreams {
         }
         streams[number]?.messages.append(message)
         streams[number]?.bytes += message.footprint
-        if streams[number]?.bytes ?? 0 > Self.maxBytes {
-            streams[number]?.messages = []
-            streams[number]?.bytes = 0
-            streams[number]?.hasOverflowed = true
+        guard streams[number]?.bytes ?? 0 <= Self.maxBytes else {
+            let text = "the subscriber has fallen behind by \(Self.maxBytes) bytes of messages"
+            return fail(subscriber, with: Failure(.overloaded, text), &context)
         }
+        answerPoll(of: number, &context)
+        return true
+    }
+
+    /// Drops a subscriber's messages, and fails its polls. Returns false if that is not a stream.
+    mutating func fail(_ subscriber: UInt64, with failure: Failure, _ context: inout NodeContext)
+        -> Bool
+    {
+        guard let number = UInt32(exactly: .max - subscriber), streams[number] != nil else {
+            return false
+        }
+        streams[number]?.messages = []
+        streams[number]?.bytes = 0
+        streams[number]?.failure = failure
         answerPoll(of: number, &context)
         return true
     }
@@ -95,7 +109,7 @@ struct MessageStreams {
     mutating func poll(_ number: UInt32, _ request: RequestID, _ context: inout NodeContext) {
         answerPoll(of: number, &context)
         streams[number]?.poll = (request, context.now.instant + SubscriptionRequest.maxWait)
-        if streams[number].map({ $0.bytes > 0 || $0.hasOverflowed }) == true {
+        if streams[number].map({ $0.bytes > 0 || $0.failure != nil }) == true {
             answerPoll(of: number, &context)
         }
     }
@@ -120,11 +134,8 @@ struct MessageStreams {
             }
             stream.bytes -= size
             if stream.messages.isEmpty { stream.messages = [] }
-            let text = "the subscriber has fallen behind by \(Self.maxBytes) bytes of messages"
-            context.reply(
-                stream.hasOverflowed
-                    ? .failure(Failure(.overloaded, text)) : .atomic(.array(replies), .zero),
-                to: request)
+            let response = stream.failure.map(Response.failure) ?? .atomic(.array(replies), .zero)
+            context.reply(response, to: request)
         }
         context.budget.hold(
             stream.nameBytes + stream.bytes, for: Self.holder(number, of: stream.session))

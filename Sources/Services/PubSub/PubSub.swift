@@ -23,22 +23,19 @@ struct Publication {
 }
 
 /// Cluster-wide Pub/Sub: a message published on one node reaches the subscribers on all nodes.
-/// Delivery is at most once; an unreachable node misses the message.
+/// A node that misses a message disconnects its subscribers (rule I5).
 package struct PubSub {
     package var subscriptions = Subscriptions()
     private var streams = MessageStreams()
+    private var publications: PublicationStreams
     /// PUBLISH commands that are waiting for peers, by request ID.
     private var pendingPublishes: [UInt64: PendingPublish] = [:]
     /// Until when each peer is taken to have no subscribers, after it has said so.
     private var emptyUntil: [NodeID: Instant] = [:]
     private var pendingQueries: [UInt64: PendingSubscribersQuery] = [:]
-    /// The changes that the next `publishKeyEvents` publishes, and the size of their keys.
-    var keyEvents: [KeyChange] = []
-    private var keyEventBytes = 0
+    private var keyEvents = KeyEventQueue()
     /// The keyspace events that any node's subscribers need.
     private var wantedKeyEvents = KeyChangeBuffer.Filter.none
-    /// When this node next announces its interest in keyspace notifications.
-    private var nextInterestAnnouncement = Instant.start
     /// Until when some peer is assumed to have subscribers to keyspace notifications: to any
     /// events, and to write events.
     private var peerInterestUntil = Instant.start
@@ -48,7 +45,8 @@ package struct PubSub {
     private var backlog: ArraySlice<Publication> = []
     private var backlogBytes = 0
 
-    package init() {}
+    /// - Parameter stream: A number that differs in each boot.
+    package init(stream: UInt64) { publications = PublicationStreams(stream: stream) }
 
     /// Whether publishers must wait until the backlog has been delivered.
     package var isBacklogged: Bool { backlogBytes > 8 << 20 }
@@ -93,7 +91,9 @@ package struct PubSub {
         let count = deliverLocally(payload, on: channel, &context)
         if message.isLocal { return }
         let requestID = context.nextID()
-        let body = PublishMessage(channel: channel, payload: payload).encoded()
+        publications.countMessage(request: requestID)
+        let position = publications.sent
+        let body = PublishMessage(position: position, channel: channel, payload: payload).encoded()
         var awaited: Set<NodeID> = []
         for peer in reachablePeers(context)
         where context.send(.publish, requestID, body, to: peer) {
@@ -138,9 +138,12 @@ package struct PubSub {
 
     package mutating func onPublish(
         _ message: PublishMessage, _ requestID: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: inout NodeContext
     ) {
-        guard !handleInterest(message, &context, &replica) else { return }
+        guard !publications.hasPassed(message.position, of: peer) else { return }
+        if let gap = publications.advance(to: message.position, of: peer, isMessage: true) {
+            disconnectSubscribers(after: gap, &context)
+        }
         let count = deliverLocally(message.payload, on: message.channel, &context)
         var reply = PublishReplyMessage(count)
         reply.hasSubscribers = !subscriptions.isEmpty
@@ -151,6 +154,7 @@ package struct PubSub {
         _ message: PublishReplyMessage, _ requestID: UInt64, from peer: NodeID,
         _ context: inout NodeContext
     ) {
+        publications.recordReply(to: requestID, from: peer)
         emptyUntil[peer] = message.hasSubscribers ? nil : context.now.instant + .seconds(1)
         guard pendingPublishes[requestID]?.waiting.remove(peer) != nil else { return }
         pendingPublishes[requestID]?.receivers += message.count
@@ -182,6 +186,7 @@ package struct PubSub {
         for id in pendingPublishes.keys.sorted() {
             onPublishReply(PublishReplyMessage(0), id, from: peer, &context)
         }
+        publications.linkDown(peer)
         for id in pendingQueries.keys.sorted() {
             onSubscribersReply(SubscribersReplyMessage([:]), id, from: peer, &context)
         }
@@ -276,9 +281,57 @@ extension PubSub {
         streams.close(number, &context)
     }
 
+}
+
+/// The detection of missed messages. A closed connection is the only sign of a gap that Redis
+/// clients have, and two-level caches drop their local copies on it.
+extension PubSub {
     /// Called every 100 ms.
-    package mutating func expirePolls(_ context: inout NodeContext) {
+    package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         streams.expirePolls(&context)
+        if publications.detectAbsence(context) { disconnectSubscribers(after: .messages, &context) }
+        guard wantedKeyEvents > .none else { return }
+        publishKeyEvents(&context, replica)
+        updateFilter(context, &replica)
+    }
+
+    /// Tells a peer how many messages it should have, and which keyspace events this node's
+    /// subscribers need. Must be called when the peer connects, and then periodically.
+    package func sendStatus(to peer: NodeID, _ context: inout NodeContext) {
+        let filter = context.configuration.respMode == .proxy ? subscriptions.keyEventFilter : .none
+        guard filter > .none || publications.needsStatus(peer) else { return }
+        _ = context.send(
+            PubSubStatusMessage(position: publications.sent, filter: filter), 0, to: peer)
+    }
+
+    package mutating func onStatus(
+        _ status: PubSubStatusMessage, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        if let gap = publications.advance(to: status.position, of: peer, isMessage: false) {
+            disconnectSubscribers(after: gap, &context)
+        }
+        guard status.filter > .none else { return }
+        peerInterestUntil = context.now.instant + Self.interestTTL
+        if status.filter >= .writes { peerWriteInterestUntil = peerInterestUntil }
+        updateFilter(context, &replica)
+    }
+
+    private mutating func disconnectSubscribers(
+        after gap: PublicationStreams.Gap, _ context: inout NodeContext
+    ) {
+        let subscribers = subscriptions.subscribers(onlyToKeyEvents: gap == .keyEvents)
+        guard !subscribers.isEmpty else { return }
+        let missed = gap == .messages ? "messages from another node" : "keyspace notifications"
+        let failure = Failure(.disconnected, "the subscriber may have missed \(missed)")
+        context.warn(
+            "subscribers-disconnected",
+            ["subscribers": .count(subscribers.count), "missed": .text(missed)])
+        for subscriber in subscribers {
+            subscriptions.removeAll(of: subscriber)
+            if streams.fail(subscriber, with: failure, &context) { continue }
+            context.effects.append(.closeSubscriber(subscriber))
+        }
     }
 }
 
@@ -286,17 +339,8 @@ extension PubSub {
 /// keys written, deleted or expired on any node. In cluster mode, each master reports only the keys
 /// in its own slots, because cluster clients subscribe on every master.
 extension PubSub {
-    /// Internal channel on which a node announces that it has subscribers to keyspace
-    /// notifications. A non-empty payload requests write events as well as deletions and
-    /// expirations.
-    private static let interestChannel = Array("\0keys".utf8)
-    /// How long peers honour a node's announcement that it has subscribers to keyspace
-    /// notifications, and how often the node repeats it.
+    /// How long peers honour a node's status that asks for keyspace events.
     private static let interestTTL = Duration.seconds(15)
-    private static let interestInterval = Duration.seconds(5)
-    /// Limits on the events between two calls of `publishKeyEvents`. Further events are dropped.
-    private static let maxKeyEvents = 10_000
-    private static let maxKeyEventBytes = 8 << 20
 
     package mutating func subscribe(
         _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8],
@@ -306,37 +350,7 @@ extension PubSub {
         subscriptions.add(kind, name, of: client)
         guard subscriptions.keyEventFilter > before else { return }
         updateFilter(context, &replica)
-        nextInterestAnnouncement = .start
-        announceInterest(&context)
-    }
-
-    private mutating func announceInterest(_ context: inout NodeContext) {
-        guard subscriptions.keyEventFilter > .none, nextInterestAnnouncement <= context.now.instant
-        else { return }
-        nextInterestAnnouncement = context.now.instant + Self.interestInterval
-        for peer in reachablePeers(context) { linkUp(peer, &context) }
-    }
-
-    /// Tells a peer which keyspace events this node's subscribers need. A peer that has just
-    /// connected may become a master before the next periodic announcement.
-    package func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
-        let filter = subscriptions.keyEventFilter
-        guard filter > .none, context.configuration.respMode == .proxy else { return }
-        let payload: [UInt8] = filter == .writes ? [1] : []
-        let message = PublishMessage(channel: Self.interestChannel, payload: payload)
-        _ = context.send(message, context.nextID(), to: peer)
-    }
-
-    /// Records a peer's interest in keyspace notifications. Returns true if the message was such an
-    /// announcement, which is not delivered to clients.
-    mutating func handleInterest(
-        _ message: PublishMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) -> Bool {
-        guard message.channel == Self.interestChannel else { return false }
-        peerInterestUntil = context.now.instant + Self.interestTTL
-        if !message.payload.isEmpty { peerWriteInterestUntil = peerInterestUntil }
-        updateFilter(context, &replica)
-        return true
+        for peer in reachablePeers(context) { sendStatus(to: peer, &context) }
     }
 
     private mutating func updateFilter(
@@ -346,36 +360,45 @@ extension PubSub {
         let others: KeyChangeBuffer.Filter =
             now < peerWriteInterestUntil ? .writes : now < peerInterestUntil ? .removals : .none
         wantedKeyEvents = max(subscriptions.keyEventFilter, others)
+        if wantedKeyEvents == .none { keyEvents = KeyEventQueue() }
         replica.keyChanges.setFilter(wantedKeyEvents, for: .keyspaceNotifications)
     }
 
-    /// Keeps the changes that subscribers need. A copy from another owner is not a new change.
-    package mutating func collect(_ changes: [KeyChange], _ context: inout NodeContext) {
+    /// Keeps the changes that subscribers need.
+    package mutating func collect(
+        _ batch: KeyChangeBuffer.Batch, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
         guard wantedKeyEvents > .none else { return }
-        for change in changes where !change.isCopy && change.kind.name != nil {
+        if batch.droppedCount > 0 {
+            keyEvents.recordOverflow(in: batch.incomplete, context, replica)
+        }
+        for change in batch.changes where change.kind.name != nil {
             if case .written = change.kind, wantedKeyEvents < .writes { continue }
-            guard keyEvents.count < Self.maxKeyEvents, keyEventBytes < Self.maxKeyEventBytes else {
-                context.metrics.tracking.droppedChanges += 1
-                continue
-            }
-            keyEvents.append(change)
-            keyEventBytes += change.key.bytes.count
+            if keyEvents.isFull, !isBacklogged { publishKeyEvents(&context, replica) }
+            keyEvents.add(change, context, replica)
         }
     }
 
-    /// Publishes the keyspace events collected since the last call. Every owner of a key collects
-    /// them, but only one publishes them: the owner that Redis Cluster clients see as the master.
+    /// Publishes the keyspace events of the partitions in which Redis Cluster clients see this node
+    /// as the master.
     package mutating func publishKeyEvents(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        announceInterest(&context)
-        guard wantedKeyEvents > .none, !isBacklogged else { return }
-        let events = keyEvents
-        (keyEvents, keyEventBytes) = ([], 0)
-        for event in events where context.master(of: event.partition, replica) == context.id {
-            if let name = event.kind.name { publishKeyEvent(for: event.key.bytes, name, &context) }
+        keyEvents.review(context, replica)
+        for change in isBacklogged ? [] : keyEvents.takeChanges() {
+            if let name = change.kind.name {
+                publishKeyEvent(for: change.key.bytes, name, &context)
+            }
         }
-        updateFilter(context, &replica)
+        guard keyEvents.takeLoss() else { return }
+        context.metrics.tracking.droppedChanges += 1
+        if isWantedByPeer(context) { publications.countKeyEventLoss() }
+        disconnectSubscribers(after: .keyEvents, &context)
+    }
+
+    private func isWantedByPeer(_ context: borrowing NodeContext) -> Bool {
+        context.now.instant < peerInterestUntil
     }
 
     /// Returns the stored key that a keyspace notification names in its channel or its payload; nil
@@ -409,8 +432,7 @@ extension PubSub {
     private mutating func notify(
         _ payload: [UInt8], on channel: [UInt8], _ context: inout NodeContext
     ) {
-        let isWantedByPeer = context.now.instant < peerInterestUntil
-        let isLocal = context.configuration.respMode != .proxy && !isWantedByPeer
+        let isLocal = context.configuration.respMode != .proxy && !isWantedByPeer(context)
         publish(Publication(channel: channel, payload: payload, isLocal: isLocal), &context)
     }
 }

@@ -135,6 +135,20 @@ package struct Subscriptions {
         return found
     }
 
+    /// The clients that depend on messages from other nodes, in ascending order. Key tracking has a
+    /// channel too, but invalidates its keys after a gap.
+    func subscribers(onlyToKeyEvents: Bool) -> [UInt64] {
+        clients.filter { _, subscriptions in
+            subscriptions.contains { kind, names in
+                names.contains { name in
+                    onlyToKeyEvents
+                        ? Self.isKeyspaceSubscription(kind, name)
+                        : !name.elementsEqual("__redis__:invalidate".utf8)
+                }
+            }
+        }.keys.sorted()
+    }
+
     /// The number of local subscribers to each channel or pattern that the query selects.
     func counts(_ query: SubscribersQuery) -> [[UInt8]: Int] {
         switch query {

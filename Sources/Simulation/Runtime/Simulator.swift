@@ -327,7 +327,7 @@ extension Simulator {
             let payloads = process.node.context.budget.shared
             session.connection.deliver(message, payloads, output: &session.output)
         case .resume(let id): process.stalledClient(id)?.budget.resume(process.node.context.budget)
-        case .invalidation, .monitorLine, .listClients, .disconnect: break
+        case .invalidation, .monitorLine, .listClients, .disconnect, .closeSubscriber: break
         case .datagram(let bytes, let address):
             send(process.vault?.encrypt(bytes) ?? bytes, to: address, from: machine)
         case .keyring(let effect):

@@ -158,10 +158,11 @@ struct FullNodeRemovalTests {
     @Test("a write that is rejected at the memory limit raises no keyspace event")
     func noEvent() {
         let nodes = FullNodes(count: 1, type: "list", elements: 1)
-        _ = TestRedisClient(nodes.client.test, id: 77).call("SUBSCRIBE", "__keyevent@0__:set")
+        let subscriber = TestRedisClient(nodes.client.test, id: 77)
+        _ = subscriber.call("SUBSCRIBE", "__keyevent@0__:set")
         let reply = nodes.call([["SET", "new", String(repeating: "g", count: 50_000)]])
-        let events = nodes.client.test.node.pubSub.keyEvents
-        #expect(reply.hasPrefix("-OOM") && events.isEmpty)
+        nodes.client.test.advance(.milliseconds(200))
+        #expect(reply.hasPrefix("-OOM") && subscriber.proceed() == "")
     }
 }
 

@@ -1,0 +1,123 @@
+import GrepvineDistCore
+import GrepvineReplication
+import GrepvineStorage
+
+/// The changes of keys that wait to become keyspace notifications.
+///
+/// Every owner of a key sees a change, but only the partition's master publishes it. The others
+/// keep it until the master must have done so, and a successor publishes what is left (rule I5).
+struct KeyEventQueue {
+    /// A bounded list of changes with the times at which they were stored, oldest first.
+    private struct Events {
+        var items: [(change: KeyChange, at: Instant)] = []
+        var keyBytes = 0
+        /// When a change last did not fit.
+        var overflowedAt: Instant?
+
+        var isFull: Bool { items.count >= 10_000 || keyBytes >= 8 << 20 }
+
+        mutating func append(_ change: KeyChange, at time: Instant) {
+            guard !isFull else {
+                overflowedAt = time
+                return
+            }
+            items.append((change, time))
+            keyBytes += change.key.bytes.count
+        }
+
+        mutating func removeAll(before time: Instant) {
+            let old = items.prefix { $0.at < time }
+            keyBytes -= old.reduce(0) { $0 + $1.change.key.bytes.count }
+            items.removeFirst(old.count)
+            if overflowedAt ?? time < time { overflowedAt = nil }
+        }
+    }
+
+    private var own = Events()
+    /// The changes that were left to other masters.
+    private var delegated: [NodeID: Events] = [:]
+    private var hasLoss = false
+    /// The epoch of the last review.
+    private var epoch: UInt64 = 0
+
+    /// Allows for the delays with which the old and the new master adopt a topology.
+    private static let handoverMargin = Duration.milliseconds(20)
+
+    var isFull: Bool { own.isFull }
+
+    mutating func add(
+        _ change: KeyChange, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let master = context.master(of: change.partition, replica) else { return }
+        if change.isCopy {
+            // A master that gets a record by repair has missed the write, and the other owners
+            // have relied on it. Publishing the copy could announce a change from long ago.
+            if master == context.id, replica.isInSync { hasLoss = true }
+        } else if master == context.id {
+            own.append(change, at: context.now.instant)
+        } else {
+            delegated[master, default: Events()].append(change, at: context.now.instant)
+        }
+    }
+
+    /// Records that the store has dropped changes of these partitions.
+    mutating func recordOverflow(
+        in partitions: PartitionSet, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        for partition in partitions.elements where !hasLoss {
+            hasLoss = context.master(of: partition, replica) == context.id
+        }
+    }
+
+    /// Forgets the changes that their masters must have published, and takes over those that a
+    /// former master may not have. Must be called periodically, and after each new topology.
+    mutating func review(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica) {
+        let now = context.now.instant
+        let isNewTopology = exchange(&epoch, with: context.epoch) != context.epoch
+        for master in delegated.keys.sorted() {
+            guard var events = delegated.removeValue(forKey: master) else { continue }
+            // A frame shows that the master was running for long enough after a change.
+            events.removeAll(
+                before: (context.peers[master]?.lastFrameAt ?? now) - context.timeouts.retry)
+            if context.availability(of: master, replica) != .inSync {
+                if events.overflowedAt.take() != nil { hasLoss = true }
+                takeOver(&events, from: master, since: .start, context, replica)
+            } else if isNewTopology {
+                // A running master omits only the writes that it rejects for their old epoch.
+                let time = now - context.quorumRoundTrip * 2 - Self.handoverMargin
+                takeOver(&events, from: master, since: time, context, replica)
+            }
+            if !events.items.isEmpty || events.overflowedAt != nil { delegated[master] = events }
+        }
+    }
+
+    /// Removes the changes that have another master now, and keeps the recent ones among its own.
+    private mutating func takeOver(
+        _ events: inout Events, from former: NodeID, since start: Instant,
+        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let items = events.items
+        events = Events(overflowedAt: events.overflowedAt)
+        for (change, time) in items {
+            let master = context.master(of: change.partition, replica)
+            if master == former {
+                events.append(change, at: time)
+            } else if master == context.id, time >= start {
+                own.append(change, at: time)
+            }
+        }
+    }
+
+    /// Removes and returns the changes that this node must publish.
+    mutating func takeChanges() -> [KeyChange] {
+        defer { own = Events(overflowedAt: own.overflowedAt) }
+        return own.items.map(\.change)
+    }
+
+    /// Returns whether a notification was lost since the last call.
+    mutating func takeLoss() -> Bool {
+        defer { (hasLoss, own.overflowedAt) = (false, nil) }
+        return hasLoss || own.overflowedAt != nil
+    }
+}
