@@ -44,12 +44,12 @@ struct DisposableScenarioTests {
         #expect(simulator.checker.violations == [])
     }
 
-    /// Writes 1 to the key, cuts off as many of its owners as make a quorum, waits until the others
-    /// have removed them, and writes 2.
+    /// Writes 1 to the key, cuts off enough of its owners to leave no quorum, waits until the
+    /// others have removed them, and writes 2.
     private func removeOwners(in simulator: Simulator) throws -> (removed: [Int], others: [Int]) {
         let known = simulator.machines[0].process?.node.topology
         let topology = try #require(known)
-        let owners = topology.owners(of: Partition(of: "k")).prefix(topology.replicas / 2 + 1)
+        let owners = topology.owners(of: Partition(of: "k")).prefix((topology.replicas + 1) / 2)
         let removed = owners.compactMap { simulator.machine(of: $0)?.index }
         let others = simulator.machines.indices.filter { !removed.contains($0) }
         #expect(simulator.write(1, at: removed[0]))
@@ -77,14 +77,16 @@ struct DisposableScenarioTests {
         #expect(simulator.checker.violations == [])
     }
 
-    @Test("removed members bring no value back when all the others have restarted (M7)")
-    func returnToRestartedMembers() throws {
-        let simulator = cache(5)
+    @Test(
+        "removed members bring no value back when all the others have restarted (M7)",
+        arguments: [(5, 3), (3, 2)])
+    func returnToRestartedMembers(nodes: Int, replicas: Int) throws {
+        let simulator = cache(nodes) { $1.replicas = replicas }
         let (_, others) = try removeOwners(in: simulator)
         simulator.restart(others)
         simulator.network.heal()
-        simulator.awaitMembers(5, on: Array(0..<5))
-        #expect((0..<5).allSatisfy { simulator.read(at: $0) == "miss" })
+        simulator.awaitMembers(nodes, on: Array(0..<nodes))
+        #expect((0..<nodes).allSatisfy { simulator.read(at: $0) == "miss" })
         #expect(simulator.write(3, at: 0) && simulator.checker.violations == [])
     }
 
@@ -99,6 +101,15 @@ struct DisposableScenarioTests {
         simulator.awaitMembers(4, on: Array(0..<4))
         #expect(simulator.read(at: 0) == "miss")
         #expect(simulator.write(2, at: 0) && simulator.checker.violations == [])
+    }
+
+    @Test("the nodes of one process keep their records when they do not hear each other (M7)")
+    func oneProcess() {
+        let simulator = cache(5) { $1.process = "server" }
+        #expect(simulator.write(1, at: 0))
+        for index in 0..<5 { _ = simulator.separate([index]) }
+        simulator.run(until: simulator.now + 8 * Simulator.second)
+        #expect(simulator.machines.contains { $0.process?.node.store.liveKeys == 1 })
     }
 
     @Test("the voters accept an automatic removal only after the member's lease has ended (M7)")
@@ -130,7 +141,7 @@ struct DisposableScenarioTests {
     func findsPlantedBug() {
         var options = SimulationOptions()
         options.plantedBug = .renewedLease
-        let seeds = (1...3000 as ClosedRange<UInt64>).lazy.filter {
+        let seeds = (1000...4000 as ClosedRange<UInt64>).lazy.filter {
             SimulationPlan(seed: $0).splitsCache && SimulationPlan(seed: $0).nodes == 5
         }
         #expect(

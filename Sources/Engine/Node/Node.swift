@@ -734,13 +734,13 @@ extension Node {
         guard !configuration.staysOut else {
             return context.log(.warning, "staying-out", ["hint": .text(notReadyFailure.message)])
         }
+        formation.updateMetadata(&context, replica)
         if let topology = stored ?? formation.formAlone(&context) { adopt(topology) }
         if context.topology == nil {
             // A node that has left a cluster starts as a new one.
             (context.votes, context.topologyVerifiedAt) = (nil, nil)
             context.timers.add(.formation, due: context.now.instant)
         }
-        formation.updateMetadata(&context, replica)
         stepGossip { $0.start(now: $1, into: &$2) }
         context.persist()
     }

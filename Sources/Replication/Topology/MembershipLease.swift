@@ -15,9 +15,20 @@ package struct MembershipLease {
     /// The length of the members' leases, which is the removal delay; nil if they have none.
     package static func length(_ context: borrowing NodeContext) -> Duration? {
         let settings = context.configuration.rebalance
-        guard settings.autoRemoveQuorum == .majority, context.areMembersDisposable else {
-            return nil
+        guard settings.autoRemoveQuorum == .majority, context.limits.eviction == .s3fifo,
+            context.gossip.metadata.isDiskless, let members = context.topology?.members
+        else { return nil }
+        // A node that has just started has not heard of every member yet.
+        let hasDisk = members.contains { member in
+            context.gossip.member(member.id).map {
+                $0.metadataVersion > 0 && !$0.metadata.isDiskless
+            } ?? false
         }
+        // The nodes of one process are paused together, and no network separates them.
+        let isOneProcess = members.allSatisfy {
+            !$0.process.isEmpty && $0.process == context.configuration.process
+        }
+        if hasDisk || isOneProcess { return nil }
         return settings.autoRemoveAfter.duration(isDisposable: true)
     }
 
@@ -57,10 +68,10 @@ package struct MembershipLease {
             guard member != context.id else { return context.votes?.keeps(member) == true }
             return renewedAt[member].map { now < $0 + length } ?? false
         }
-        // In a small cluster, every quorum of owners has a member on the side of the majority.
+        // In a small cluster, the majority has a quorum of every partition's owners.
+        let owners = topology.ownersPerPartition
         return council.count - granting >= majority
-            && topology.members.count - majority
-                >= Consistency.quorum.required(of: topology.ownersPerPartition)
+            && topology.members.count - majority > owners - Consistency.quorum.required(of: owners)
     }
 }
 
