@@ -9,8 +9,9 @@ struct RecordCounters: ~Copyable {
     private let partitions: UnsafeMutablePointer<PartitionCounters>
     /// The counts of the whole store. The digest and `otherDatabaseValues` are not maintained.
     private(set) var totals = PartitionCounters()
-    /// The key counts of databases other than 0, by database number and then by partition.
-    private var databases: [Int: [DatabaseSize]] = [:]
+    /// The key counts of databases other than 0, by database number and then by partition. They
+    /// are empty for a database that has never had a key.
+    private var databases = [[DatabaseSize]](repeating: [], count: DatabaseKeyPrefix.count)
     var candidates = EvictionCandidates()
 
     init() {
@@ -34,7 +35,7 @@ struct RecordCounters: ~Copyable {
             zero.expiring += state.expiring - state.expiringInternalValues
         }
         var sizes: [Int: DatabaseSize] = [:]
-        for (database, counts) in databases {
+        for (database, counts) in databases.enumerated() where !counts.isEmpty {
             var size = DatabaseSize()
             for partition in selection {
                 size.keys += counts[Int(partition.number)].keys
@@ -131,7 +132,7 @@ struct RecordCounters: ~Copyable {
     mutating func removeAll() {
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
         totals = PartitionCounters()
-        databases = [:]
+        databases = databases.map { _ in [] }
         candidates = EvictionCandidates()
     }
 
@@ -158,13 +159,13 @@ struct RecordCounters: ~Copyable {
     private mutating func countInDatabase(
         _ key: UnsafeRawBufferPointer, _ partition: Int, expires: Bool, by difference: Int
     ) {
-        let database = DatabaseKeyPrefix.number(of: Array(key.prefix(8)))
+        let database = DatabaseKeyPrefix.split(key.bytes).database
         guard database > 0 else { return }
         partitions[partition].otherDatabaseValues += difference
-        if databases[database] == nil {
+        if databases[database].isEmpty {
             databases[database] = Array(repeating: DatabaseSize(), count: Partition.count)
         }
-        databases[database]?[partition].keys += difference
-        if expires { databases[database]?[partition].expiring += difference }
+        databases[database][partition].keys += difference
+        if expires { databases[database][partition].expiring += difference }
     }
 }
