@@ -13,17 +13,25 @@ import Testing
 struct PubSubGapTests {
     /// The subscriber is the cluster's client, on the first node. The second node is the master.
     private let cluster = ThreeNodeCluster()
+    /// The gossip of each node before it knows a peer.
+    private var initialGossip: [NodeID: Membership] = [:]
 
     /// A peer can be a master only if gossip knows it.
     init() {
-        for test in cluster.nodes {
-            let updates = test.node.peers.all.map {
-                MembershipUpdate(
-                    id: $0.id, name: $0.name, address: $0.address,
-                    state: MemberState(bootEpoch: 0, incarnation: 0, liveness: .dead))
-            }
-            test.node.context.gossip.restoreMembers(updates, now: test.now.instant)
+        for test in cluster.nodes { initialGossip[test.node.id] = test.node.context.gossip }
+        for test in cluster.nodes { announcePeers(to: test) { _ in 0 } }
+    }
+
+    private func announcePeers(
+        to test: TestNode, liveness: MemberStatus.Liveness = .dead, bootEpoch: (NodeID) -> UInt64
+    ) {
+        let updates = test.node.peers.all.map {
+            MembershipUpdate(
+                id: $0.id, name: $0.name, address: $0.address,
+                state: MemberState(bootEpoch: bootEpoch($0.id), incarnation: 0, liveness: liveness))
         }
+        test.node.context.gossip = initialGossip[test.node.id]!
+        test.node.context.gossip.restoreMembers(updates, now: test.now.instant)
     }
 
     private func subscribe(to channel: String) {
@@ -99,6 +107,47 @@ struct PubSubGapTests {
             cluster.run(for: .seconds(6))
         }
         #expect(cluster.client.proceed() == "" && cluster.client.isClosed)
+    }
+
+    @Test("a subscriber that returns to a node that is still cut off is disconnected again")
+    func lastingIsolation() {
+        cluster.isolated = [0]
+        cluster.run(for: .seconds(6))
+        subscribe(to: "news")
+        cluster.run(for: .seconds(1))
+        #expect(cluster.client.proceed() == "" && !cluster.client.isClosed)
+        cluster.run(for: .seconds(5))
+        #expect(cluster.client.proceed() == "" && cluster.client.isClosed)
+    }
+
+    @Test(
+        "a silent peer that restarts may have published, unless it was heard in between",
+        arguments: [false, true])
+    func silentPeer(isHeardAgain: Bool) {
+        subscribe(to: "news")
+        cluster.isolated = [1]
+        cluster.run(for: .seconds(3))
+        if isHeardAgain {
+            cluster.isolated = []
+            cluster.run(for: .milliseconds(1200))
+        }
+        #expect(cluster.client.proceed() == "" && !cluster.client.isClosed)
+        announcePeers(to: cluster.nodes[0]) { $0 == cluster.nodes[1].node.id ? 9 : 0 }
+        cluster.run(for: .milliseconds(200))
+        #expect(cluster.client.proceed() == "" && cluster.client.isClosed != isHeardAgain)
+    }
+
+    @Test("a starting node keeps its messages until it has connected")
+    func startingPublisher() {
+        subscribe(to: "news")
+        let (test, peer) = (cluster.nodes[1], cluster.nodes[0].node.id)
+        test.node.handle(.linkDown(peer), at: test.now)
+        announcePeers(to: test, liveness: .alive) { _ in 1 }
+        test.node.holdRequestsWhileConnecting()
+        publish("first")
+        test.node.handle(.linkUp(peer, protocolVersion: 1), at: test.now)
+        cluster.run(for: .milliseconds(1200))
+        #expect(cluster.client.proceed().hasSuffix("first\r\n") && !cluster.client.isClosed)
     }
 
     @Test("the stream of a Swift client ends with an error after a gap")

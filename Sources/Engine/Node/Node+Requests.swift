@@ -302,6 +302,7 @@ extension Node {
     /// learned the cluster time, for at most `StartupWait.limit`.
     package mutating func holdRequestsWhileConnecting() {
         startupWait = StartupWait(deadline: context.now.instant + StartupWait.limit)
+        pubSub.holdMessagesWhileConnecting(context)
         updateStartupWait(after: .wake)
     }
 

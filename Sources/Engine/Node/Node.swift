@@ -832,17 +832,19 @@ extension Node {
         // Announce that the old identity leaves, and close the connections made under it.
         stepGossip { $0.leave(now: $1, into: &$2) }
         context.effects.append(.peers([]))
+        for peer in context.peers.all { pubSub.linkDown(peer.id, &context) }
         var configuration = configuration
         configuration.keyring = keyring.ring
         let previous = (context.effects, context.metrics, gossipFilter, context.slice.clock)
-        let (retired, previousAccess, previousTracker) = (replica.retire(), access, tracker)
+        let (retired, clients) = (replica.retire(), (access, tracker, pubSub))
         self = Node(
             configuration: configuration, state: state, seed: formation.generator.next(),
             now: context.now, segmentLog: replica.store.segmentLog)
         replica.inheritFiles(retired)
-        (access, tracker) = (previousAccess, previousTracker)
+        (access, tracker, pubSub) = clients
         context.effects = previous.0 + context.effects
         (context.metrics, gossipFilter, context.slice.clock) = (previous.1, previous.2, previous.3)
+        pubSub.resume(&context)
     }
 }
 

@@ -77,7 +77,7 @@ package struct PeerState {
     /// When the connection was last lost, or when the peer was added if it never connected.
     var disconnectedAt: Instant
     /// When the connection was last established.
-    var connectedAt = Instant.start
+    package var connectedAt = Instant.start
     /// The peer's latest report, which is kept while the peer is down.
     package var report: MemberReport?
     /// Whether `report` has arrived since the connection was last lost.

@@ -40,18 +40,16 @@ struct KeyEventQueue {
     /// The epoch of the last review.
     private var epoch: UInt64 = 0
 
-    /// Allows for the delays with which the old and the new master adopt a topology.
-    private static let handoverMargin = Duration.milliseconds(20)
-
     var isFull: Bool { own.isFull }
 
     mutating func add(
         _ change: KeyChange, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let master = context.master(of: change.partition, replica) else { return }
-        if change.isCopy {
+        if change.isCopy, context.now.wall - change.version.clock.wall > context.timeouts.operation
+        {
             // A master that gets a record by repair has missed the write, and the other owners
-            // have relied on it. Publishing the copy could announce a change from long ago.
+            // have relied on it. Publishing the copy would announce a change from long ago.
             if master == context.id, replica.isInSync { hasLoss = true }
         } else if master == context.id {
             own.append(change, at: context.now.instant)
@@ -80,22 +78,17 @@ struct KeyEventQueue {
             // A frame shows that the master was running for long enough after a change.
             events.removeAll(
                 before: (context.peers[master]?.lastFrameAt ?? now) - context.timeouts.retry)
-            if context.availability(of: master, replica) != .inSync {
-                if events.overflowedAt.take() != nil { hasLoss = true }
-                takeOver(&events, from: master, since: .start, context, replica)
-            } else if isNewTopology {
-                // A running master omits only the writes that it rejects for their old epoch.
-                let time = now - context.quorumRoundTrip * 2 - Self.handoverMargin
-                takeOver(&events, from: master, since: time, context, replica)
-            }
+            let hasFailed = context.availability(of: master, replica) != .inSync
+            if hasFailed, events.overflowedAt.take() != nil { hasLoss = true }
+            if hasFailed || isNewTopology { takeOver(&events, from: master, context, replica) }
             if !events.items.isEmpty || events.overflowedAt != nil { delegated[master] = events }
         }
     }
 
-    /// Removes the changes that have another master now, and keeps the recent ones among its own.
+    /// Removes the changes that have another master now, and keeps its own among them.
     private mutating func takeOver(
-        _ events: inout Events, from former: NodeID, since start: Instant,
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ events: inout Events, from former: NodeID, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         let items = events.items
         events = Events(overflowedAt: events.overflowedAt)
@@ -103,7 +96,7 @@ struct KeyEventQueue {
             let master = context.master(of: change.partition, replica)
             if master == former {
                 events.append(change, at: time)
-            } else if master == context.id, time >= start {
+            } else if master == context.id {
                 own.append(change, at: time)
             }
         }

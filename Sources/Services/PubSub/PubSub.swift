@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
+import GrepvineGossip
 package import GrepvineReplication
 package import GrepvineStorage
 
@@ -44,8 +45,10 @@ package struct PubSub {
     /// The messages that wait for a `TimeSlice`, oldest first, and the memory of the array.
     private var backlog: ArraySlice<Publication> = []
     private var backlogBytes = 0
+    /// Until when, at most, a starting node keeps all messages in the backlog.
+    private var heldUntil: Instant?
 
-    /// - Parameter stream: A number that differs in each boot.
+    /// - Parameter stream: A number that differs in each process.
     package init(stream: UInt64) { publications = PublicationStreams(stream: stream) }
 
     /// Whether publishers must wait until the backlog has been delivered.
@@ -62,7 +65,7 @@ package struct PubSub {
     }
 
     mutating func publish(_ message: Publication, _ context: inout NodeContext) {
-        if backlog.isEmpty {
+        if backlog.isEmpty, heldUntil == nil {
             guard mustYield(context) else { return send(message, &context) }
             context.postpone(.publicationsDue)
         }
@@ -72,11 +75,24 @@ package struct PubSub {
 
     /// Publishes as much of the backlog as one turn allows.
     package mutating func resume(_ context: inout NodeContext) {
+        guard heldUntil == nil else { return }
         while let message = backlog.popFirst() {
             send(message, &context)
             if !backlog.isEmpty, mustYield(context) { return context.postpone(.publicationsDue) }
         }
         (backlog, backlogBytes) = ([], 0)
+    }
+
+    /// Delays messages for up to two seconds, until the node has connected to the running members.
+    /// They would otherwise miss the first messages, and disconnect their subscribers.
+    package mutating func holdMessagesWhileConnecting(_ context: borrowing NodeContext) {
+        if !isConnectedToMembers(context) { heldUntil = context.now.instant + .seconds(2) }
+    }
+
+    private func isConnectedToMembers(_ context: borrowing NodeContext) -> Bool {
+        context.topology?.members.allSatisfy {
+            context.isReachable($0.id) || context.gossip.member($0.id)?.liveness.isLive == false
+        } == true
     }
 
     /// Patterns take time even if they do not match, and then leave no effects.
@@ -289,6 +305,10 @@ extension PubSub {
     /// Called every 100 ms.
     package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         streams.expirePolls(&context)
+        if let heldUntil, heldUntil <= context.now.instant || isConnectedToMembers(context) {
+            self.heldUntil = nil
+            resume(&context)
+        }
         if publications.detectAbsence(context) { disconnectSubscribers(after: .messages, &context) }
         guard wantedKeyEvents > .none else { return }
         publishKeyEvents(&context, replica)

@@ -17,12 +17,15 @@ struct PublicationStreams {
     private var last: (request: UInt64, receivers: [NodeID]) = (0, [])
     private var received: [NodeID: PublicationPosition] = [:]
     private var checkedAt: Instant?
-    private var wasCutOff = false
+    /// When it was last reported that this node is cut off; nil while it is not.
+    private var cutOffAt: Instant?
+    /// The members that fell silent on an open connection, with their boot epochs at that time.
+    private var unheard: [NodeID: UInt64] = [:]
 
     /// How long a node may be without news of a running peer. Peers send a frame every second.
     private static let maxSilence = Duration.seconds(5)
 
-    /// - Parameter stream: A number that differs in each boot.
+    /// - Parameter stream: A number that differs in each process.
     init(stream: UInt64) { sent = PublicationPosition(stream: stream) }
 
     mutating func countMessage(request: UInt64) {
@@ -68,7 +71,7 @@ struct PublicationStreams {
         return position.keyEventLosses > known.keyEventLosses ? .keyEvents : nil
     }
 
-    /// Returns true once when this node has been paused or cut off from running peers. Their
+    /// Returns whether running peers may have published messages that cannot reach this node. Their
     /// numbers may show a gap much later, or never if they restart. Must be called periodically.
     mutating func detectAbsence(_ context: borrowing NodeContext) -> Bool {
         let now = context.now.instant
@@ -77,15 +80,45 @@ struct PublicationStreams {
         if received.count > context.peers.all.count {
             received = received.filter { context.peers.position(of: $0.key) != nil }
         }
-        guard let members = context.topology?.members, members.count > 1 else { return false }
+        // Clients subscribe again, so an isolation is reported repeatedly, and when it ends.
+        let isCutOff = isCutOff(context)
+        let isDue = cutOffAt.map { !isCutOff || now - $0 > Self.maxSilence } ?? isCutOff
+        if isDue { cutOffAt = isCutOff ? now : nil }
+        return detectLostPeer(context) || wasPaused || isDue
+    }
+
+    /// Whether this node hears nothing from a majority, or from a member that gossip finds alive.
+    private func isCutOff(_ context: borrowing NodeContext) -> Bool {
+        let members = context.topology?.members ?? []
         let limit = Self.maxSilence + context.gossip.gracePeriod
         let silent = members.filter { context.timeSinceLastFrame(from: $0.id) > limit }
         // Gossip finds a member that has restarted before its first frame arrives.
         let isAnyRunning = silent.compactMap { context.gossip.member($0.id) }.contains {
-            $0.liveness == .alive && now - $0.since > limit
+            $0.liveness == .alive && context.now.instant - $0.since > limit
         }
-        let isCutOff = isAnyRunning || silent.count * 2 > members.count
-        defer { wasCutOff = isCutOff }
-        return wasPaused || isCutOff && !wasCutOff
+        return isAnyRunning || silent.count * 2 > members.count
+    }
+
+    /// Whether a member fell silent on an open connection, and was removed or restarted before it
+    /// was heard again. Unlike one whose process has ended, it may have kept publishing.
+    private mutating func detectLostPeer(_ context: borrowing NodeContext) -> Bool {
+        var isLost = false
+        let limit = Self.maxSilence / 2 + context.gossip.gracePeriod
+        for (member, bootEpoch) in unheard {
+            let isGone =
+                context.topology?.member(member) == nil
+                || context.gossip.member(member)?.bootEpoch != bootEpoch
+            isLost = isLost || isGone
+            if isGone || context.timeSinceLastFrame(from: member) < Self.maxSilence / 2 {
+                unheard[member] = nil
+            }
+        }
+        for peer in context.peers.all
+        where peer.isConnected && context.topology?.member(peer.id) != nil
+            && context.now.instant - max(peer.lastFrameAt, peer.connectedAt) > limit
+        {
+            unheard[peer.id] = context.gossip.member(peer.id)?.bootEpoch
+        }
+        return isLost
     }
 }

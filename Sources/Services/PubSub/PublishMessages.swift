@@ -3,7 +3,7 @@ package import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 
-/// A position in the stream of messages that one boot of a node publishes.
+/// A position in the stream of messages that a node has published since its process started.
 struct PublicationPosition: Equatable {
     var stream: UInt64
     /// The number of messages so far.
