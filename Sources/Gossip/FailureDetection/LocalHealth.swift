@@ -24,7 +24,7 @@ package struct LifeguardFeatures: OptionSet, Hashable, Sendable {
     /// Local health aware probe: the local health multiplier, and nacks from indirect probers.
     package static let probe = LifeguardFeatures(rawValue: 1)
     /// Local health aware suspicion: the timeout starts long and shrinks with each independent
-    /// confirmation.
+    /// confirmation. Another node's verdict on a connected member counts only as a suspicion.
     package static let suspicion = LifeguardFeatures(rawValue: 2)
     /// Buddy system: a ping to a suspect member always carries the suspicion, so that the member
     /// can refute it.

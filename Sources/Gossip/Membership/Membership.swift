@@ -730,8 +730,8 @@ package struct Membership: Sendable {
             return
         }
         var update = update
-        if isFromSync || links.contains(update.id), update.state.liveness == .dead,
-            known.liveness.isLive,
+        let canRefute = links.contains(update.id) && configuration.lifeguard.contains(.suspicion)
+        if isFromSync || canRefute, update.state.liveness == .dead, known.liveness.isLive,
             update.state.incarnation == known.incarnation,
             update.state.bootEpoch == known.bootEpoch
         {
