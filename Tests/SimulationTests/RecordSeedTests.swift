@@ -6,17 +6,20 @@ import Testing
 @Suite("Simulation runs with counts and pages by time", .long)
 struct RecordSeedTests {
     @Test("complete counts and pages equal the model's while the topology changes")
-    func topologyChanges() throws {
-        let first = (1...500 as ClosedRange<UInt64>).first {
+    func topologyChanges() {
+        let seeds = (1...500 as ClosedRange<UInt64>).filter {
             let plan = SimulationPlan(seed: $0)
             return plan.hasRecords && plan.nodes >= 3 && plan.topologyScript != nil
         }
-        let seed = try #require(first)
-        let report = Simulation.run(seed: seed)
-        #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+        var covered: Set<String> = []
+        for seed in seeds.prefix(3) {
+            let report = Simulation.run(seed: seed)
+            #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+            covered.formUnion(report.coverage.keys)
+        }
         for kind in ["count", "page by time"] {
-            #expect(report.coverage["complete \(kind) at ONE"] != nil)
-            #expect(report.coverage["complete \(kind) at QUORUM"] != nil)
+            #expect(covered.contains("complete \(kind) at ONE"))
+            #expect(covered.contains("complete \(kind) at QUORUM"))
         }
     }
 
