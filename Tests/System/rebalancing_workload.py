@@ -74,7 +74,7 @@ class Workload:
         self.hits = sorted(
             (key.decode(), line) for key in self.documents if self.is_hit(key) for line in (2, 3))
         self.swift_keys = max(COUNTERS, keys // 50)
-        self.swift_counters = [b"counter:%d" % n for n in range(COUNTERS)]
+        self.swift_counters = [b"grepvine-bench:counter:%d" % n for n in range(COUNTERS)]
         self.counters = [b"tally:%d" % n for n in range(COUNTERS)]
         # The values that each register may have: the last acknowledged one and those that failed.
         self.acknowledged = {b"register:%d" % n: 0 for n in range(self.swift_keys)}
