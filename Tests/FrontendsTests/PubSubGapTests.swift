@@ -85,7 +85,7 @@ struct PubSubGapTests {
         #expect(cluster.client.proceed() == "" && !cluster.client.isClosed)
     }
 
-    @Test("a peer that restarts disconnects nobody")
+    @Test("subscribers stay connected when a peer restarts")
     func restartedPeer() {
         subscribe(to: "news")
         publish("first")
@@ -176,6 +176,8 @@ struct PubSubGapTests {
     @Test("a successor publishes the keyspace events that a failed master had left")
     func failedMaster() {
         subscribe(to: "__keyevent@0__:set")
+        // The first review would take over the events too, because the epoch is new to it.
+        cluster.run(for: .milliseconds(200))
         cluster.store("k", on: [0, 1, 2])
         for test in cluster.nodes { test.node.distributeChanges() }
         failMaster()

@@ -17,7 +17,7 @@ package enum ComponentEvent {
     case peerDeleted(NodeID)
     /// This node has lost data that it had acknowledged.
     case dataLost
-    /// This node has lost its `MembershipLease`, or has got a new one.
+    /// This node's `MembershipLease` has expired, or a new one has begun.
     case leaseChanged
     /// This node discarded its old records of a partition, because the other owners advanced the
     /// purge horizon (the timestamp up to which tombstone GC blocks writes) without it.

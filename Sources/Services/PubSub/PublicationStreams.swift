@@ -8,7 +8,7 @@ import GrepvineReplication
 /// Every message goes to all peers, so a node has one outgoing stream. Its number counts a message
 /// even for a peer that was skipped. The periodic status reveals the loss of the last messages.
 struct PublicationStreams {
-    /// What a node's subscribers may have missed.
+    /// The kind of message that a node has missed: any, or only keyspace notifications.
     enum Gap { case messages, keyEvents }
 
     /// The end of this node's stream.

@@ -11,7 +11,8 @@ extension Simulator {
     /// each acknowledging owner must hold that version or a newer one, unless it has crashed since
     /// the call was invoked or the partition has moved away from it.
     func checkAcks(_ receipt: WriteReceipt, of key: Key, _ call: ClientCall, _ number: Int) {
-        // The members of a split cache give up their records at any time.
+        // A member of a split cache drops its records when its lease ends, which may be between its
+        // acknowledgement and this check (rule M7).
         guard receipt.version > .zero, !plan.splitsCache,
             let topology = machines[call.machine].process?.node.topology
         else { return }

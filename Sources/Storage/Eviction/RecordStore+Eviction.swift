@@ -288,7 +288,7 @@ extension RecordStore {
     private static let maxLockSize = 128
 
     /// Returns whether a key that is getting a value skips the small queue: it comes from the ghost
-    /// queue, or may be a lock or a counter, which is in use although nobody reads it.
+    /// queue, or may be a lock or a counter, which clients use without reading it.
     mutating func startsAsRead(_ source: RecordWriter.Source, _ hash: KeyHash) -> Bool {
         evictor.ghosts.readmit(hash, storedKeys: liveKeys)
             || source.version.isReadModifyWrite && source.value.count <= Self.maxLockSize
