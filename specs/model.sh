@@ -99,6 +99,11 @@ membership_lease() {
     check fails RESTARTS=0 ACCEPT_DESPITE_GRANTS
     check fails RESTARTS=0 GRANT_AFTER_ACCEPT
     check fails RESTARTS=1 FORGET_GRANTS
+
+    model=lease-council.pml
+    echo "A lease while the council changes, with and without the rule:"
+    check holds BOTH_COUNCILS
+    check fails OLD_COUNCIL_ONLY
 }
 
 case "${1:-}" in

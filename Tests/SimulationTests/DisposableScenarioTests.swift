@@ -137,6 +137,49 @@ struct DisposableScenarioTests {
         #expect(simulator.now > start && holders == 0 && simulator.violations == [])
     }
 
+    @Test("during an undecided change of the council, a lease needs grants of both councils (M7)")
+    func undecidedCouncil() throws {
+        let simulator = cache(7)
+        let known = simulator.machines[0].process?.node.topology
+        let old = try #require(known)
+        var draft = TopologyDraft(old)
+        draft.remove(old.council[0])
+        draft.replan()
+        let next = draft.build()
+        var votes = RegisterVotes()
+        votes.accepted = RegisterVotes.Proposal(ballot: .zero, topology: next)
+        func keepUndecided() {
+            for _ in 0..<80 {
+                for machine in simulator.machines where old.council.contains(machine.id) {
+                    simulator.drive(machine.index) { node, _ in
+                        // Adopting the topology again keeps the voter from completing the proposal.
+                        node.register.adopt(old, &node.context)
+                        node.context.votes = votes
+                    }
+                }
+                simulator.run(until: simulator.now + Simulator.second / 10)
+            }
+        }
+        func withoutLease() -> Set<NodeID> {
+            Set(
+                simulator.machines.filter {
+                    $0.process?.node.replica.partitions.lease.isHeld == false
+                }.map(\.id))
+        }
+        keepUndecided()
+        #expect(withoutLease() == [old.council[0]])
+
+        // The member that is in neither council reaches a majority of only the old one.
+        let both = old.council.filter(next.council.contains)
+        let hidden = both.prefix(2) + next.council.filter { !both.contains($0) }
+        let outside = simulator.machines.first { !(old.council + next.council).contains($0.id) }
+        let holder = try #require(outside)
+        let others = hidden.compactMap { simulator.machine(of: $0)?.index }
+        _ = simulator.block(others.flatMap { [($0, holder.index), (holder.index, $0)] })
+        keepUndecided()
+        #expect(withoutLease() == [old.council[0], holder.id])
+    }
+
     @Test("random splits and restarts find a lease that is renewed wrongly (M7)")
     func findsPlantedBug() {
         var options = SimulationOptions()

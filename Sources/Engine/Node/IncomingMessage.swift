@@ -368,8 +368,8 @@ struct IncomingMessage {
         _ = try decode(ClockMessage.self)
         node.reporter.sendReport(to: sender, &node.context, node.replica)
         node.pubSub.sendStatus(to: sender, &node.context)
-        let grantsLease = node.register.grantLease(to: sender, node.context)
-        node.clockSync.onClock(request, to: sender, grantsLease: grantsLease, &node.context)
+        let grant = node.register.grantLease(to: sender, node.context)
+        node.clockSync.onClock(request, to: sender, grant: grant, &node.context)
     }
 
     private func deliverMembership(to node: inout Node) throws(Malformed) {

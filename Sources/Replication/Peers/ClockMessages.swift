@@ -17,6 +17,8 @@ package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
     var majorityRoundTrip: Duration?
     var isDistant = false
     var grantsLease = false
+    /// `MembershipLease.Grant.nextCouncil`. Its count is the second byte of the flags.
+    var nextCouncil: [NodeID] = []
 
     private static let size = 40
 
@@ -26,7 +28,8 @@ package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
         body.write(UInt64(reading.clusterTime == nil ? 0 : 1))
         body.write(UInt64(bitPattern: reading.clusterTime?.milliseconds ?? 0))
         body.write(majorityRoundTrip.map { UInt64(max(0, $0.wholeNanoseconds)) } ?? .max)
-        body.write(UInt64(isDistant ? 1 : 0) | (grantsLease ? 2 : 0))
+        body.write(UInt64((isDistant ? 1 : 0) | (grantsLease ? 2 : 0) | nextCouncil.count << 8))
+        for member in nextCouncil { body.write(member) }
         return body.bytes
     }
 
@@ -40,5 +43,10 @@ package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
         // The bound keeps multiples of the time from overflowing.
         majorityRoundTrip = body.word(at: 24) < 1 << 50 ? .nanoseconds(body.word(at: 24)) : nil
         (isDistant, grantsLease) = (body.word(at: 32) & 1 != 0, body.word(at: 32) & 2 != 0)
+        var reader = ByteReader(Array(body[Self.size...]))
+        guard let members = reader.readList(count: body[33], { $0.readNodeID() }) else {
+            return nil
+        }
+        nextCouncil = members
     }
 }

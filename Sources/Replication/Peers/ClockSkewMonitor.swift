@@ -101,10 +101,11 @@ extension ClockSkewMonitor {
     }
 
     package func onClock(
-        _ request: UInt64, to peer: NodeID, grantsLease: Bool, _ context: inout NodeContext
+        _ request: UInt64, to peer: NodeID, grant: MembershipLease.Grant?,
+        _ context: inout NodeContext
     ) {
         var message = ClockReplyMessage(context.time.reading(at: context.now.instant))
-        message.grantsLease = grantsLease
+        (message.grantsLease, message.nextCouncil) = (grant != nil, grant?.nextCouncil ?? [])
         message.majorityRoundTrip = context.distance.roundTrip
         message.isDistant = context.distance.isDistant
         _ = context.send(message, request, to: peer)
@@ -122,7 +123,8 @@ extension ClockSkewMonitor {
         context.recordAnswer(from: peer, sentAt: pending.at)
         // A later topology may have another council, and other owners.
         if message.grantsLease, envelope.header.epoch <= context.epoch {
-            replica.partitions.lease.renew(by: peer, requestedAt: pending.at)
+            let grant = MembershipLease.Grant(voter: peer, nextCouncil: message.nextCouncil)
+            replica.partitions.lease.renew(grant, requestedAt: pending.at)
         }
         context.distance.record(
             context.now.instant - pending.at, of: peer, reporting: message.majorityRoundTrip)

@@ -9,8 +9,16 @@ import GrepvineGossip
 package struct MembershipLease {
     /// Whether the node holds the lease, or needs none.
     package private(set) var isHeld = true
-    /// When this node sent the latest request that each member has granted.
-    private var renewedAt: [NodeID: Instant] = [:]
+    /// When this node sent the latest request that received each grant.
+    private var renewedAt: [Grant: Instant] = [:]
+
+    /// A voter's extension of the lease.
+    package struct Grant: Hashable {
+        let voter: NodeID
+        /// The council of a proposal that the voter has accepted; empty without one. That council
+        /// may be in office already, so the grant counts only beside grants of its members.
+        var nextCouncil: [NodeID] = []
+    }
 
     /// The length of the members' leases, which is the removal delay; nil if they have none.
     package static func length(_ context: borrowing NodeContext) -> Duration? {
@@ -32,8 +40,12 @@ package struct MembershipLease {
         return settings.autoRemoveAfter.duration(isDisposable: true)
     }
 
-    mutating func renew(by member: NodeID, requestedAt: Instant) {
-        renewedAt[member] = max(renewedAt[member] ?? requestedAt, requestedAt)
+    mutating func renew(_ grant: Grant, requestedAt: Instant) {
+        let latest = max(renewedAt[grant] ?? requestedAt, requestedAt)
+        if !grant.nextCouncil.isEmpty {
+            renewedAt = renewedAt.filter { $0.key.voter != grant.voter || $0.key.nextCouncil == [] }
+        }
+        renewedAt[grant] = latest
     }
 
     /// Applies a topology. A new member has had no time to ask or to be asked, so its admission
@@ -41,10 +53,10 @@ package struct MembershipLease {
     package mutating func adopt(
         _ new: Topology, after old: Topology?, _ context: inout NodeContext
     ) {
-        renewedAt = renewedAt.filter { new.member($0.key) != nil }
+        renewedAt = renewedAt.filter { new.member($0.key.voter) != nil }
         if old == nil ? new.member(context.id)?.bootEpoch == context.bootEpoch : isHeld {
             for member in new.members where old?.member(member.id) == nil {
-                renew(by: member.id, requestedAt: context.now.instant)
+                renew(Grant(voter: member.id), requestedAt: context.now.instant)
             }
         }
         if old == nil { isHeld = !mayHaveBeenRemoved(context) } else { update(&context) }
@@ -63,15 +75,22 @@ package struct MembershipLease {
             topology.member(context.id) != nil
         else { return false }
         let (council, now) = (topology.council, context.now.instant)
-        let majority = Consistency.quorum.required(of: council.count)
-        let granting = council.count { member in
-            guard member != context.id else { return context.votes?.keeps(member) == true }
-            return renewedAt[member].map { now < $0 + length } ?? false
+        var grants = renewedAt.compactMap { grant, time in
+            grant.voter != context.id && now < time + length ? grant : nil
         }
+        if let own = context.votes?.grant(from: context.id, to: context.id) { grants.append(own) }
+        let valid = grants.filter { !Self.canDecide($0.nextCouncil, without: grants) }
         // In a small cluster, the majority has a quorum of every partition's owners.
         let owners = topology.ownersPerPartition
-        return council.count - granting >= majority
-            && topology.members.count - majority > owners - Consistency.quorum.required(of: owners)
+        return Self.canDecide(council, without: valid)
+            && topology.members.count - Consistency.quorum.required(of: council.count)
+                > owners - Consistency.quorum.required(of: owners)
+    }
+
+    /// Whether the members of a council that have made none of these grants are a majority.
+    private static func canDecide(_ council: [NodeID], without grants: [Grant]) -> Bool {
+        council.count { member in !grants.contains { $0.voter == member } }
+            >= Consistency.quorum.required(of: council.count)
     }
 }
 
@@ -95,16 +114,20 @@ struct LeaseGrants {
         withheldUntil = [:]
     }
 
-    /// Returns whether this node extends the member's lease. It cannot if it has forgotten its
-    /// votes, or if it has voted for a topology in which others would decide on the member.
-    mutating func grant(to member: NodeID, _ context: borrowing NodeContext) -> Bool {
-        if context.configuration.plantedBugs.contains(.renewedLease) { return true }
-        guard let votes = context.votes, votes.keeps(member), let topology = context.topology,
-            topology.member(member) != nil, withheldUntil[member] ?? .start <= context.now.instant,
-            votes.accepted.map({ Set($0.topology.council) == Set(topology.council) }) ?? true
-        else { return false }
+    /// Extends a member's lease, unless this node has forgotten its votes, has voted to remove the
+    /// member, or is about to.
+    mutating func grant(
+        to member: NodeID, _ context: borrowing NodeContext
+    ) -> MembershipLease.Grant? {
+        if context.configuration.plantedBugs.contains(.renewedLease) {
+            return MembershipLease.Grant(voter: context.id)
+        }
+        guard let grant = context.votes?.grant(from: context.id, to: member),
+            context.topology?.member(member) != nil,
+            withheldUntil[member] ?? .start <= context.now.instant
+        else { return nil }
         grantedAt[member] = context.now.instant
-        return true
+        return grant
     }
 
     /// Stops granting leases to the members that a proposal removes, and returns whether the
@@ -125,9 +148,11 @@ struct LeaseGrants {
 }
 
 extension RegisterVotes {
-    /// Whether these votes include no proposal that removes the member.
-    fileprivate func keeps(_ member: NodeID) -> Bool {
-        accepted.map { $0.topology.member(member) != nil } ?? true
+    /// The grant that these votes allow; nil if they include a proposal that removes the member.
+    fileprivate func grant(from voter: NodeID, to member: NodeID) -> MembershipLease.Grant? {
+        guard let next = accepted?.topology else { return MembershipLease.Grant(voter: voter) }
+        guard next.member(member) != nil else { return nil }
+        return MembershipLease.Grant(voter: voter, nextCouncil: next.council)
     }
 }
 

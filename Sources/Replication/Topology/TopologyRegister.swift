@@ -47,8 +47,10 @@ package struct TopologyRegister {
         if context.votes != nil { context.votes = RegisterVotes() }
     }
 
-    /// Returns whether this node extends the membership lease of a member that has asked for it.
-    package mutating func grantLease(to member: NodeID, _ context: borrowing NodeContext) -> Bool {
+    /// Extends the membership lease of a member that has asked for it, if this node may.
+    package mutating func grantLease(
+        to member: NodeID, _ context: borrowing NodeContext
+    ) -> MembershipLease.Grant? {
         leases.grant(to: member, context)
     }
 

@@ -8,12 +8,10 @@ import GrepvineStorage
 /// Checks invariants of the cluster's internal state, and the results of greps.
 extension Simulator {
     /// Checks that every ack of a write is backed by an owner (rule W1). When the reply is sent,
-    /// each acknowledging owner must hold that version or a newer one, unless it has crashed since
+    /// each acknowledging owner must hold that version or a newer one, unless it has lost data since
     /// the call was invoked or the partition has moved away from it.
     func checkAcks(_ receipt: WriteReceipt, of key: Key, _ call: ClientCall, _ number: Int) {
-        // A member of a split cache drops its records when its lease ends, which may be between its
-        // acknowledgement and this check (rule M7).
-        guard receipt.version > .zero, !plan.splitsCache,
+        guard receipt.version > .zero,
             let topology = machines[call.machine].process?.node.topology
         else { return }
         let partition = Partition(of: key)
@@ -36,8 +34,8 @@ extension Simulator {
         machines.first { $0.process?.node.id == id || $0.id == id || $0.persistedState?.id == id }
     }
 
-    /// Whether a machine holds a version or a newer one, or may have lost it in a crash since the
-    /// call was invoked.
+    /// Whether a machine holds a version or a newer one, or may have lost it since the call was
+    /// invoked, in a crash or at the end of a lease.
     func mayHold(
         _ version: Version, of key: Key, _ machine: SimulatedMachine, since call: ClientCall
     ) -> Bool {
