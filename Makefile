@@ -22,7 +22,7 @@ PREFIX ?= /usr/local
 export WARNINGS_AS_ERRORS = 1
 export INLINE_GREPVINE_CLIENT = 1
 # The optimised tests and the simulator need the planted bugs. `dist` and `install` omit them.
-export PLANTED_BUGS = 1
+export TEST_BUILD = 1
 export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
@@ -70,7 +70,7 @@ release-all: deps
 		--explicit-target-dependency-import-check error
 
 dist-binary: deps
-	@PLANTED_BUGS=0 Scripts/build.sh "the binary without planted bugs" $(RELEASE_FLAGS) \
+	@TEST_BUILD=0 Scripts/build.sh "the binary without planted bugs" $(RELEASE_FLAGS) \
 		--scratch-path .build/dist --product grepvine
 
 install: dist-binary ## install the binary, manual page and shell completions under PREFIX

@@ -31,23 +31,19 @@ let inlining: [SwiftSetting] = {
     return [.unsafeFlags(flags, .when(configuration: .release))]
 }()
 
-/// A dependent of `GrepvineClient` compiles no target with unsafe flags, unless it asks for them.
-let clientInlining = Context.environment["INLINE_GREPVINE_CLIENT"] == nil ? [] : inlining
-
-/// The simulator's planted bugs are compiled into debug builds, so that `swift test` has them, and
-/// into optimised builds only on request.
+/// Debug builds, and the optimised build of the tests, have the simulator's planted bugs and Swift's
+/// run-time checks of exclusive access to memory.
+let isTestBuild = Context.environment["TEST_BUILD"] == "1"
 let plantedBugs = SwiftSetting.define(
-    "PLANTED_BUGS", Context.environment["PLANTED_BUGS"] == "1" ? nil : .when(configuration: .debug))
+    "PLANTED_BUGS", isTestBuild ? nil : .when(configuration: .debug))
+let uncheckedAccess: [SwiftSetting] =
+    isTestBuild
+    ? [] : [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 
-/// Makes regular expressions up to five times as fast in a debug build.
-/// Optimising the module as a whole is quicker than file by file. With `-num-threads`, the compiler
-/// still writes an object for each file, as SwiftPM expects.
-let alwaysOptimised = SwiftSetting.unsafeFlags(
-    [
-        "-O", "-whole-module-optimization", "-num-threads", "2", "-disable-batch-mode",
-        "-disable-cmo",
-    ],
-    .when(configuration: .debug))
+/// A dependent of `GrepvineClient` compiles no target with unsafe flags, unless it asks for them.
+let clientFlags =
+    Context.environment["INLINE_GREPVINE_CLIENT"] == nil ? [] : inlining + uncheckedAccess
+let requestFlags = inlining + uncheckedAccess
 
 func library(
     _ name: String, safe isSafe: Bool = false, _ dependencies: [Target.Dependency] = [],
@@ -98,32 +94,31 @@ let package = Package(
     ],
     targets: [
         // Pure: values in, values out.
-        library("DistCore", safe: true, with: clientInlining),
-        library("JSON", ["GrepvineDistCore"], with: inlining),
+        library("DistCore", safe: true, with: clientFlags),
+        library("JSON", ["GrepvineDistCore"], with: requestFlags),
         library(
             "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CMsgpack", "CVectors"],
-            with: inlining),
+            with: requestFlags),
         library(
             "DataTypes", safe: true,
             ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments", "CLines"],
-            with: inlining),
+            with: requestFlags),
         library("Gossip", safe: true, ["GrepvineDistCore"]),
         library("Compression", ["CCompression", "CZlib"]),
         library(
             "Search", safe: true,
-            ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"],
-            with: [alwaysOptimised]),
+            ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"]),
         // Edges: memory and sockets.
         library(
             "Storage", ["GrepvineDistCore", "GrepvineCompression", "CPOSIX", "CLinux"],
-            with: inlining),
+            with: requestFlags),
         library(
             "Transport",
             ["GrepvineDistCore", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
-            with: clientInlining),
+            with: clientFlags),
         // Whole.
         library(
-            "Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"], with: clientInlining),
+            "Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"], with: clientFlags),
         library(
             "Scan",
             [
@@ -143,15 +138,16 @@ let package = Package(
                 "GrepvineTransport", "GrepvineJSON", "GrepvineDocuments", "GrepvineReports",
                 "GrepvineClient", "GrepvineCompression", "CPOSIX", "CLinux", "CZlib",
             ]),
-        library("Replication", below + ["GrepvineScan"], with: inlining + [plantedBugs]),
-        library("Queries", replication, with: inlining),
-        library("Services", replication, with: inlining),
-        library("Engine", features, with: inlining),
-        library("Frontends", engine, with: inlining),
+        library("Replication", below + ["GrepvineScan"], with: requestFlags + [plantedBugs]),
+        library("Queries", replication, with: requestFlags),
+        library("Services", replication, with: requestFlags),
+        library("Engine", features, with: requestFlags),
+        library("Frontends", engine, with: requestFlags),
         library("HTTP", engine + ["GrepvineCompression"]),
-        library("Scripting", replication + ["CLua"]),
+        library("Scripting", replication + ["CLua"], with: uncheckedAccess),
         library(
-            "Server", nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"]),
+            "Server", nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"],
+            with: uncheckedAccess),
         library("Testing", nodeModules + ["GrepvineClient", "GrepvineServer"]),
         library("Simulation", nodeModules),
         // The commit that `grepvine version` prints (docs/internals/build-and-tests.md).

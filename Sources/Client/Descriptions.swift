@@ -101,7 +101,8 @@ extension GrepvineMember: CustomStringConvertible {
 extension GrepQuery: CustomStringConvertible {
     /// The pattern and the key prefix, such as `grep "error" in "logs/"`.
     public var description: String {
-        let scope = keyPrefix.isEmpty ? "" : " in \(Key(keyPrefix).description.debugDescription)"
+        let scope =
+            keyPrefix.isEmpty ? "" : " in \(GrepvineKey(keyPrefix).description.debugDescription)"
         return switch target {
         case .values: "grep \(pattern.debugDescription)\(scope)"
         case .rawValues: "grep --raw \(pattern.debugDescription)\(scope)"
@@ -183,6 +184,6 @@ private func counted(_ count: Int, _ noun: String) -> String {
     "\(count) \(noun)\(count == 1 ? "" : "s")"
 }
 
-private func metadata(_ version: Version, _ expiry: WallTime?) -> String {
+private func metadata(_ version: GrepvineVersion, _ expiry: GrepvineTime?) -> String {
     "version \(version)" + (expiry.map { ", expires \($0)" } ?? "")
 }

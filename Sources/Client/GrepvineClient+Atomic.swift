@@ -3,7 +3,7 @@ import GrepvineTransport
 import Synchronization
 
 /// Atomic read-modify-write commands on one key. Each needs a majority of the key's owners.
-extension Client {
+extension GrepvineClient {
     /// Atomically adds to the integer stored at a key, like Redis's `INCRBY`.
     ///
     /// The value is stored as decimal text, and a missing key counts as 0. The key keeps its TTL. A
@@ -28,7 +28,7 @@ extension Client {
         var command = AtomicCommand("incrby", "\(amount)")
         if let ttl {
             guard Self.counterLifetimes.contains(ttl) else {
-                throw Failure(
+                throw GrepvineFailure(
                     .badRequest,
                     "the time to live is \(ttl.clamped), it must be from 1 millisecond to 100"
                         + " years; nothing was sent")
@@ -40,7 +40,7 @@ extension Client {
         return try await observe(.increment) {
             let reply = try await execute(command, on: key, timeout).reply
             guard case .integer(let sum) = ttl == nil ? reply : try reply.lastOfBatch() else {
-                throw Failure.unexpectedResponse.indefinite
+                throw GrepvineFailure.unexpectedResponse.indefinite
             }
             return sum
         }
@@ -80,7 +80,7 @@ extension Client {
     ) async throws -> Value {
         let ttl = min(ttl.clamped, ComputeCommand.maxLockTTL)
         guard ttl > .zero else {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest, "the time to live is \(ttl), it must be positive; nothing was sent")
         }
         let holder = UInt64.random(in: 0 ... .max)
@@ -98,7 +98,7 @@ extension Client {
         let wasHeld = await release(lease.name, holder)
         let (value, validUntil) = try result.get()
         guard wasHeld ?? (end < validUntil) else {
-            throw Failure(.conflict, "lease \(lease.name) was lost before its release")
+            throw GrepvineFailure(.conflict, "lease \(lease.name) was lost before its release")
         }
         return value
     }
@@ -112,7 +112,8 @@ extension Client {
         try Task.checkCancellation()
         let renewal = AtomicCommand(lock: .renew(holder: holder, ttl: max(ttl, .milliseconds(1))))
         guard SystemClock.instant() < start + Self.usablePart(of: ttl) else {
-            throw Failure(.conflict, "acquiring lease \(lease.name) took too long for TTL \(ttl)")
+            throw GrepvineFailure(
+                .conflict, "acquiring lease \(lease.name) took too long for TTL \(ttl)")
         }
         let renewedAt = Mutex(start)
         // The task is unstructured, because `body` may go on working after a cancellation.
@@ -128,7 +129,9 @@ extension Client {
                 renewer.cancel()
                 group.cancelAll()
             }
-            guard let value = try await group.next() else { throw Failure.unexpectedResponse }
+            guard let value = try await group.next() else {
+                throw GrepvineFailure.unexpectedResponse
+            }
             return (value, renewedAt.withLock { $0 } + ttl)
         }
     }
@@ -143,7 +146,7 @@ extension Client {
     ///   - command: The renewal, which replies OK if the lease was still held.
     ///   - renewed: Receives the time at which each successful renewal was sent.
     func keepRenewing(
-        _ name: Key, with command: AtomicCommand, _ ttl: Duration, from start: Instant,
+        _ name: GrepvineKey, with command: AtomicCommand, _ ttl: Duration, from start: Instant,
         renewed: (Instant) -> Void = { _ in }
     ) async throws -> Never {
         var start = start
@@ -158,7 +161,7 @@ extension Client {
 
     /// Acquires the lease and returns it with the time at which the successful request was sent.
     private func acquire(
-        _ name: Key, _ holder: UInt64, _ ttl: Duration, until deadline: Instant
+        _ name: GrepvineKey, _ holder: UInt64, _ ttl: Duration, until deadline: Instant
     ) async throws -> (GrepvineLease, Instant) {
         let command = AtomicCommand(
             lock: .acquire(holder: holder, ttl: max(ttl, .milliseconds(1)), replacing: nil))
@@ -169,17 +172,18 @@ extension Client {
             do {
                 // Cancellation must not abandon the request, or the release could overtake it.
                 let attempt = Task { try await execute(command, on: name, nil) }
-                if case .status(let text) = try await attempt.value.reply, let token = Version(text)
+                if case .status(let text) = try await attempt.value.reply,
+                    let token = GrepvineVersion(text)
                 {
                     return (GrepvineLease(name: name, token: token), start)
                 }
-            } catch let failure as Failure where !failure.isDefinite {
+            } catch let failure as GrepvineFailure where !failure.isDefinite {
                 await release(name, holder)
                 throw failure
             }
             let delay = backoff.next().jittered(by: 0.25)
             guard SystemClock.instant() + delay < deadline else {
-                throw Failure(.conflict, "lease \(name) is held by another client")
+                throw GrepvineFailure(.conflict, "lease \(name) is held by another client")
             }
             try await Task.sleep(for: delay)
         }
@@ -187,7 +191,7 @@ extension Client {
 
     /// Renews the lease, retrying until `deadline`. Returns when the successful request was sent.
     private func renew(
-        _ name: Key, _ command: AtomicCommand, _ ttl: Duration, until deadline: Instant
+        _ name: GrepvineKey, _ command: AtomicCommand, _ ttl: Duration, until deadline: Instant
     ) async throws -> Instant {
         var reason = ""
         while true {
@@ -198,12 +202,13 @@ extension Client {
             do {
                 if try await execute(command, on: name, timeout).reply == .ok { return start }
                 break
-            } catch let failure as Failure where failure.isRetryable {
+            } catch let failure as GrepvineFailure where failure.isRetryable {
                 reason = ": \(failure.cause)"
             }
             try await Task.sleep(for: min(ttl / 20, max(.zero, deadline - SystemClock.instant())))
         }
-        throw Failure(.conflict, "lease \(name) was lost before it could be renewed\(reason)")
+        throw GrepvineFailure(
+            .conflict, "lease \(name) was lost before it could be renewed\(reason)")
     }
 
     /// Releases the lease from an unstructured task, which runs even if this one was cancelled.
@@ -211,13 +216,13 @@ extension Client {
     ///
     /// - Returns: Whether the lease was still held; nil if that is unknown.
     @discardableResult
-    private func release(_ name: Key, _ holder: UInt64) async -> Bool? {
+    private func release(_ name: GrepvineKey, _ holder: UInt64) async -> Bool? {
         let command = AtomicCommand(lock: .release(holder: holder, nil))
         return try? await observe(.releaseLease) {
             try await Task<Bool?, any Error> {
                 do {
                     return try await execute(command, on: name, nil).reply == .ok
-                } catch let failure as Failure where failure.isTransient {
+                } catch let failure as GrepvineFailure where failure.isTransient {
                     let wasHeld = try await execute(command, on: name, nil).reply == .ok
                     return wasHeld || failure.isDefinite ? wasHeld : nil
                 }
@@ -229,13 +234,15 @@ extension Client {
     package func execute(
         _ command: AtomicCommand, on key: some GrepvineKeyConvertible, _ timeout: Duration?,
         isReadOnly: Bool = false
-    ) async throws -> (reply: CommandReply, version: Version) {
+    ) async throws -> (reply: CommandReply, version: GrepvineVersion) {
         let key = try validate(key)
         let typedCall = makeCall(
             .outcome(of: command, on: key), to: .owner(Partition(of: key)), timeout: timeout)
         typedCall.call.isReadOnlyCommand = isReadOnly
         let outcome = try await perform(typedCall)
-        if case .error(let text, let code) = outcome.reply { throw Failure(reply: text, code) }
+        if case .error(let text, let code) = outcome.reply {
+            throw GrepvineFailure(reply: text, code)
+        }
         return outcome
     }
 }

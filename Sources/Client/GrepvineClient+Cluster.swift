@@ -2,11 +2,11 @@ public import GrepvineDistCore
 package import GrepvineTransport
 
 /// Cluster inspection and administration.
-extension Client {
+extension GrepvineClient {
     /// Fetches the current topology (members and partition owners) from the node at `address`, or
     /// from any node if it is nil.
-    package func topology(of address: Address? = nil, timeout: Duration? = nil)
-        async throws(Failure) -> Topology
+    package func topology(of address: GrepvineAddress? = nil, timeout: Duration? = nil)
+        async throws(GrepvineFailure) -> Topology
     {
         try await send(.topology, at: address, timeout: timeout) {
             if case .topology(let topology) = $0 { topology } else { nil }
@@ -16,8 +16,9 @@ extension Client {
     /// Changes the cluster's members or settings through the node at `address`, or any node if it
     /// is nil. Returns the topology that starts the change; partitions move afterwards.
     package func change(
-        topology change: TopologyChange, at address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> Topology {
+        topology change: TopologyChange, at address: GrepvineAddress? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> Topology {
         try await send(.topologyChange(change), at: address, timeout: timeout) {
             if case .topology(let topology) = $0 { topology } else { nil }
         }
@@ -26,22 +27,23 @@ extension Client {
     /// Returns a node's view of the members and the rebalance in progress. With a change, returns
     /// the topology that would start it, and changes nothing.
     package func topologyReport(
-        after change: TopologyChange? = nil, of address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> TopologyReport {
+        after change: TopologyChange? = nil, of address: GrepvineAddress? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> TopologyReport {
         try await send(.topologyReport(after: change), at: address, timeout: timeout) {
             if case .topologyReport(let report) = $0 { report } else { nil }
         }
     }
 
     /// Returns the reasons why the named members must not be stopped now; none if it is safe.
-    package func reasonsNotToStop(_ names: [String]) async throws(Failure) -> [String] {
+    package func reasonsNotToStop(_ names: [String]) async throws(GrepvineFailure) -> [String] {
         try await send(.stopCheck(names)) {
             if case .stopCheck(let reasons) = $0 { reasons } else { nil }
         }
     }
 
     /// Lists or changes the cluster's users and tokens through any node.
-    package func access(_ request: AccessRequest) async throws(Failure) -> AccessReport {
+    package func access(_ request: AccessRequest) async throws(GrepvineFailure) -> AccessReport {
         try await send(.access(request)) {
             if case .access(let report) = $0 { report } else { nil }
         }
@@ -58,7 +60,7 @@ extension Client {
     public func members(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil
     ) async throws -> [GrepvineMember] {
-        let request = TypedRequest<[MemberStatus]>(.members) {
+        let request = TypedRequest<[GrepvineMember]>(.members) {
             if case .members(let members) = $0 { members } else { nil }
         }
         return try await observe(.members) {
@@ -67,21 +69,23 @@ extension Client {
     }
 
     /// Returns the placement of a key and how one of its owners would serve it.
-    package func explain(_ key: Key) async throws(Failure) -> KeyPlacement {
+    package func explain(_ key: GrepvineKey) async throws(GrepvineFailure) -> KeyPlacement {
         try validate(key)
         let request = TypedRequest<KeyPlacement>(.explain(key)) {
             if case .explanation(let placement) = $0 { placement } else { nil }
         }
-        return try await Failure.catching {
+        return try await GrepvineFailure.catching {
             try await send(request, of: .owner(Partition(of: key)), timeout: nil)
         }
     }
 
     /// Returns the number and size of the keys with a prefix. The result says whether it is
     /// complete.
-    package func statistics(_ query: StatisticsQuery) async throws(Failure) -> PrefixStatistics {
-        try Key.checkPrefix(query.prefix)
-        return try await Failure.catching {
+    package func statistics(_ query: StatisticsQuery) async throws(GrepvineFailure)
+        -> PrefixStatistics
+    {
+        try GrepvineKey.checkPrefix(query.prefix)
+        return try await GrepvineFailure.catching {
             try await send(.statistics(query), of: PendingCall.Target(nil), timeout: nil)
         }
     }
@@ -101,7 +105,7 @@ extension Client {
     ) async throws -> GrepvineTop {
         let query = StatisticsQuery(
             prefix: prefix.bytes, limit: max(1, limit), includesSizes: includesSizes)
-        try Key.checkPrefix(query.prefix)
+        try GrepvineKey.checkPrefix(query.prefix)
         let result: PrefixStatistics = try await observe(.top) {
             try await send(.statistics(query), of: PendingCall.Target(nil), timeout: timeout)
         }
@@ -111,15 +115,17 @@ extension Client {
     /// Returns the settings of a running node, each with its origin. Queries the node at `address`,
     /// or any node if it is nil.
     package func settings(
-        of address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> [SettingReport] {
+        of address: GrepvineAddress? = nil, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> [SettingReport] {
         try await send(.settings, at: address, timeout: timeout) {
             if case .settings(let settings) = $0 { settings } else { nil }
         }
     }
 
     /// Sends a request to any node, and returns the gossip encryption keys of every node.
-    package func keyring(_ request: KeyringRequest = .list) async throws(Failure) -> KeyringReport {
+    package func keyring(_ request: KeyringRequest = .list) async throws(GrepvineFailure)
+        -> KeyringReport
+    {
         try await send(.keyring(request)) {
             if case .keyring(let report) = $0 { report } else { nil }
         }
@@ -128,9 +134,9 @@ extension Client {
     /// Returns a node's anti-entropy status and, if `request` says so, starts a repair. Queries the
     /// node at `address`, or any node if it is nil.
     package func repair(
-        _ request: RepairRequest = RepairRequest(), of address: Address? = nil,
+        _ request: RepairRequest = RepairRequest(), of address: GrepvineAddress? = nil,
         timeout: Duration? = nil
-    ) async throws(Failure) -> RepairReport {
+    ) async throws(GrepvineFailure) -> RepairReport {
         try await send(.repair(request), at: address, timeout: timeout) {
             if case .repair(let report) = $0 { report } else { nil }
         }
@@ -138,8 +144,8 @@ extension Client {
 
     /// Returns the health of the node at `address`, or of any node if it is nil.
     package func health(
-        of address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> NodeHealth {
+        of address: GrepvineAddress? = nil, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> NodeHealth {
         try await send(.health, at: address, timeout: timeout) {
             if case .health(let health) = $0 { health } else { nil }
         }
@@ -147,7 +153,7 @@ extension Client {
 
     /// Sets or shows the faults injected into the peer traffic of the node that is the client's
     /// proxy. The node must run with `--enable-chaos`.
-    package func chaos(_ request: ChaosRequest) async throws(Failure) -> ChaosReport {
+    package func chaos(_ request: ChaosRequest) async throws(GrepvineFailure) -> ChaosReport {
         try await send(.chaos(request)) { if case .chaos(let report) = $0 { report } else { nil } }
     }
 
@@ -159,9 +165,10 @@ extension Client {
     ///   - newKey: The key to add, if the change adds one.
     ///   - cluster: The cluster name. The request is valid only for that cluster.
     package func change(
-        keyring change: KeyringChange, adding newKey: SecretKey? = nil, with currentKey: SecretKey,
+        keyring change: KeyringChange, adding newKey: GrepvineSecretKey? = nil,
+        with currentKey: GrepvineSecretKey,
         cluster: String
-    ) async throws(Failure) -> KeyringReport {
+    ) async throws(GrepvineFailure) -> KeyringReport {
         let envelope = KeyringEnvelope.encrypt(
             KeyringChangePayload(change, adding: newKey).encoded, .change, cluster: cluster,
             key: currentKey,
@@ -170,10 +177,11 @@ extension Client {
     }
 }
 
-extension Key {
+extension GrepvineKey {
     /// Throws `tooLarge` for a prefix that is longer than any key.
-    static func checkPrefix(_ prefix: [UInt8]) throws(Failure) {
+    static func checkPrefix(_ prefix: [UInt8]) throws(GrepvineFailure) {
         guard prefix.count > maxLength else { return }
-        throw Failure(.tooLarge, "the prefix is \(prefix.count) bytes, the limit is \(maxLength)")
+        throw GrepvineFailure(
+            .tooLarge, "the prefix is \(prefix.count) bytes, the limit is \(maxLength)")
     }
 }

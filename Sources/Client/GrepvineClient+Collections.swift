@@ -3,22 +3,24 @@ import GrepvineDistCore
 /// Reads of large collections that are stored in chunks. A read of the key returns only the root
 /// record that lists the chunks, which the client cannot parse; a node turns it into pages of
 /// elements (docs/design/data-types.md).
-extension Client {
+extension GrepvineClient {
     private static let maxAttempts = 5
 
     /// If `entry` is the root record (list of chunks) of a large collection, fetches and returns
     /// the complete collection. Returns any other entry unchanged.
     @inline(__always)
     func reassembled(
-        _ entry: Entry?, of key: Key, _ level: Consistency?, _ timeout: Duration?
-    ) async throws -> Entry? {
+        _ entry: GrepvineEntry?, of key: GrepvineKey, _ level: GrepvineConsistency?,
+        _ timeout: Duration?
+    ) async throws -> GrepvineEntry? {
         guard entry?.contentType.isChunked == true else { return entry }
         return try await readCollection(entry, of: key, level, timeout)
     }
 
     private func readCollection(
-        _ entry: Entry?, of key: Key, _ level: Consistency?, _ timeout: Duration?
-    ) async throws -> Entry? {
+        _ entry: GrepvineEntry?, of key: GrepvineKey, _ level: GrepvineConsistency?,
+        _ timeout: Duration?
+    ) async throws -> GrepvineEntry? {
         var entry = entry
         for _ in 0..<Self.maxAttempts {
             guard let root = entry, root.contentType.isChunked else { return entry }
@@ -31,7 +33,7 @@ extension Client {
                 of: .owner(Partition(of: key)), timeout: timeout)
         }
         guard entry?.contentType.isChunked == true else { return entry }
-        throw Failure(
+        throw GrepvineFailure(
             .conflict,
             "a chunk of collection \(key) was missing or replaced in each of"
                 + " \(Self.maxAttempts) attempts to read it")
@@ -40,8 +42,8 @@ extension Client {
     /// Fetches and joins all pages of a chunked collection. `root` is the record that lists its
     /// chunks, or nil for the current one. Returns nil if a chunk is missing.
     private func readPages(
-        of key: Key, root: Entry?, _ timeout: Duration?
-    ) async throws -> Entry? {
+        of key: GrepvineKey, root: GrepvineEntry?, _ timeout: Duration?
+    ) async throws -> GrepvineEntry? {
         var root = root
         var bytes: [UInt8] = []
         var cursor = 0
@@ -55,13 +57,15 @@ extension Client {
                 timeout: timeout)
             if reply == CollectionPage.staleRoot { return nil }
             if reply == CollectionPage.invalidRoot {
-                throw Failure(.badResponse, "the chunk index of collection \(key) is corrupt")
+                throw GrepvineFailure(
+                    .badResponse, "the chunk index of collection \(key) is corrupt")
             }
             if case .error(let text, _) = reply {
-                throw Failure(.badResponse, "the node cannot reassemble collection \(key): \(text)")
+                throw GrepvineFailure(
+                    .badResponse, "the node cannot reassemble collection \(key): \(text)")
             }
             guard let page = CollectionPage(reply), var entry = root ?? page.root else {
-                throw Failure.unexpectedResponse
+                throw GrepvineFailure.unexpectedResponse
             }
             bytes += page.bytes
             guard let next = page.next else {
@@ -74,7 +78,9 @@ extension Client {
                 }
                 return entry
             }
-            guard next > cursor || root == nil, next >= 0 else { throw Failure.unexpectedResponse }
+            guard next > cursor || root == nil, next >= 0 else {
+                throw GrepvineFailure.unexpectedResponse
+            }
             (root, cursor) = (entry, next)
         }
     }

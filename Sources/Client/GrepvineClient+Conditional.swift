@@ -12,7 +12,7 @@ public enum GrepvineCondition: Hashable, Sendable {
 
 /// Conditional writes and compare-and-set updates. A majority of the key's owners decides each of
 /// them by Paxos, so no write can come between the check and the change.
-extension Client {
+extension GrepvineClient {
     /// Atomically writes a value if the key meets a condition.
     ///
     /// A majority of the key's owners must be reachable. The key gets a new version even if the
@@ -94,7 +94,7 @@ extension Client {
         _ transform: (GrepvineEntry?) throws -> [UInt8]?
     ) async throws -> GrepvineVersion {
         guard maxAttempts >= 1 else {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest, "maxAttempts is \(maxAttempts), the minimum is 1; nothing was sent")
         }
         return try await observe(.update) {
@@ -102,7 +102,7 @@ extension Client {
                 if attempt > 0 { try await backOff(attempt) }
                 let entry = try await get(key, consistency: .quorum, timeout: timeout)
                 if entry?.contentType.isCollection == true {
-                    throw Failure.collection(at: key.grepvineKey)
+                    throw GrepvineFailure.collection(at: key.grepvineKey)
                 }
                 let type = contentType == entry?.contentType ? nil : contentType
                 let value = try await within(nil) { try transform(entry) }
@@ -114,7 +114,7 @@ extension Client {
                     return version
                 }
             }
-            throw Failure(
+            throw GrepvineFailure(
                 .conflict,
                 "the key was modified concurrently in each of \(maxAttempts) attempts; nothing"
                     + " was written")
@@ -123,17 +123,18 @@ extension Client {
 
     /// Runs `command` if the key has not changed since `entry` was read.
     private func write(
-        _ command: AtomicCommand, to key: Key, over entry: Entry?, _ timeout: Duration?
-    ) async throws -> Version? {
+        _ command: AtomicCommand, to key: GrepvineKey, over entry: GrepvineEntry?,
+        _ timeout: Duration?
+    ) async throws -> GrepvineVersion? {
         let condition = entry.map { GrepvineCondition.version($0.version) } ?? .absent
         return try await write(command, to: key, if: condition.exact, timeout)
     }
 
     /// Runs `command` if the condition holds. Returns the version that it left, or else nil.
     private func write(
-        _ command: AtomicCommand, to key: Key, if condition: AtomicCommand.Condition,
+        _ command: AtomicCommand, to key: GrepvineKey, if condition: AtomicCommand.Condition,
         _ timeout: Duration?
-    ) async throws -> Version? {
+    ) async throws -> GrepvineVersion? {
         let (reply, version) = try await execute(
             AtomicCommand(batching: [command], if: condition), on: key, timeout)
         if reply == .null { return nil }
@@ -156,10 +157,10 @@ extension GrepvineCondition {
 extension AtomicCommand {
     /// Returns the SET command for a value. A nil type keeps that of the existing string.
     fileprivate static func set(
-        _ value: [UInt8], _ type: ContentType?, _ expiration: Expiration
-    ) throws(Failure) -> AtomicCommand {
+        _ value: [UInt8], _ type: GrepvineContentType?, _ expiration: GrepvineExpiration
+    ) throws(GrepvineFailure) -> AtomicCommand {
         if let type, ![.bytes, .text, .json].contains(type) {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest,
                 "the content type is \(type), it must be bytes, text or json; nothing was sent")
         }
@@ -170,11 +171,11 @@ extension AtomicCommand {
 extension CommandReply {
     /// Returns the reply to the last command of a batch. Throws if that command failed.
     @discardableResult
-    func lastOfBatch() throws(Failure) -> CommandReply {
+    func lastOfBatch() throws(GrepvineFailure) -> CommandReply {
         guard case .array(let replies) = self, let last = replies.last else {
             throw .unexpectedResponse.indefinite
         }
         guard case .error(let text, let code) = last else { return last }
-        throw Failure(reply: text, code)
+        throw GrepvineFailure(reply: text, code)
     }
 }

@@ -7,7 +7,7 @@ public import GrepvineDistCore
 #endif
 
 /// Reading and writing `Codable` values as JSON.
-extension Client {
+extension GrepvineClient {
     /// Reads a key and decodes its value as JSON, using the configuration's `jsonDecoder`.
     ///
     /// - Parameters:
@@ -132,16 +132,17 @@ extension Client {
         }
     }
 
-    func encodeJSON(_ value: some Encodable) throws(Failure) -> [UInt8] {
+    func encodeJSON(_ value: some Encodable) throws(GrepvineFailure) -> [UInt8] {
         do {
             return Array(try configuration.jsonEncoder().encode(value))
         } catch {
-            throw Failure(.badValue, "cannot encode \(type(of: value)) as JSON: \(error)")
+            throw GrepvineFailure(.badValue, "cannot encode \(type(of: value)) as JSON: \(error)")
         }
     }
 
-    func decodeJSON<Value: Decodable>(_ entries: [Key: Entry], as type: Value.Type) throws
-        -> [Key: Value]
+    func decodeJSON<Value: Decodable>(_ entries: [GrepvineKey: GrepvineEntry], as type: Value.Type)
+        throws
+        -> [GrepvineKey: Value]
     {
         Dictionary(
             uniqueKeysWithValues: try entries.map { key, entry in
@@ -149,20 +150,23 @@ extension Client {
             })
     }
 
-    func decodeJSON<Value: Decodable>(_ entry: Entry, of key: Key, as type: Value.Type)
-        throws(Failure) -> Value
+    func decodeJSON<Value: Decodable>(
+        _ entry: GrepvineEntry, of key: GrepvineKey, as type: Value.Type
+    )
+        throws(GrepvineFailure) -> Value
     {
         guard !entry.contentType.isCollection else { throw .collection(at: key) }
         return try decodeJSON(entry.value, of: key, as: type)
     }
 
     func decodeJSON<Value: Decodable>(
-        _ bytes: [UInt8], of key: Key, as type: Value.Type
-    ) throws(Failure) -> Value {
+        _ bytes: [UInt8], of key: GrepvineKey, as type: Value.Type
+    ) throws(GrepvineFailure) -> Value {
         do {
             return try configuration.jsonDecoder().decode(type, from: Data(bytes))
         } catch {
-            throw Failure(.badValue, "cannot decode the value of \(key) as \(type): \(error)")
+            throw GrepvineFailure(
+                .badValue, "cannot decode the value of \(key) as \(type): \(error)")
         }
     }
 }
@@ -180,7 +184,7 @@ public struct GrepvineDecodedEntry<Value> {
 extension GrepvineDecodedEntry: Sendable where Value: Sendable {}
 extension GrepvineDecodedEntry: Equatable where Value: Equatable {}
 
-extension ClientConfiguration {
+extension GrepvineClientConfiguration {
     /// Creates the default JSON encoder, which sorts object keys and does not escape slashes, so
     /// that a grep finds URLs and paths.
     ///
@@ -202,9 +206,9 @@ extension ClientConfiguration {
     }
 }
 
-extension WallTime {
+extension GrepvineTime {
     /// The current time according to this machine's wall clock.
-    public static var now: GrepvineTime { WallTime(Date()) }
+    public static var now: GrepvineTime { GrepvineTime(Date()) }
 
     /// Creates a time from a `Date`, rounded to the nearest millisecond. A date out of range
     /// becomes the earliest or latest time, and NaN the latest.

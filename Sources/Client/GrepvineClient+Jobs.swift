@@ -1,15 +1,17 @@
 package import GrepvineDistCore
 
 /// Jobs, for the command line.
-extension Client {
+extension GrepvineClient {
     /// Sends a request about jobs to any node.
-    package func jobs(_ request: JobRequest) async throws(Failure) -> JobReport {
+    package func jobs(_ request: JobRequest) async throws(GrepvineFailure) -> JobReport {
         try await send(.job(request)) { if case .job(let report) = $0 { report } else { nil } }
     }
 
     /// Sends a request that names one job. Returns the job as it is afterwards, and the lease that
     /// a claim or a checkpoint has granted.
-    package func job(_ request: JobRequest) async throws(Failure) -> (job: Job, lease: JobLease?) {
+    package func job(_ request: JobRequest) async throws(GrepvineFailure) -> (
+        job: Job, lease: JobLease?
+    ) {
         let report = try await jobs(request)
         guard let job = report.jobs.first else { throw .unexpectedResponse }
         return (job, report.lease)

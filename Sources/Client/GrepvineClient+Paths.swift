@@ -2,7 +2,7 @@ public import GrepvineDistCore
 
 /// Reading and changing parts of a JSON document. An owner of the key evaluates the path, so the
 /// rest of the document is not sent to the client.
-extension Client {
+extension GrepvineClient {
     /// Reads the values at a path of a JSON document at QUORUM, like `JSON.GET`.
     ///
     ///     let status = try await client.get("order:7", path: "$.status", as: String.self)?.first
@@ -22,7 +22,7 @@ extension Client {
         switch try await run("json.get", key, path, as: .get, timeout).reply {
         case .null: return nil
         case .bytes(let json): return try decodeJSON(json, of: key.grepvineKey, as: [Value].self)
-        default: throw Failure.unexpectedResponse
+        default: throw GrepvineFailure.unexpectedResponse
         }
     }
 
@@ -67,7 +67,9 @@ extension Client {
         async throws -> Int
     {
         let reply = try await run("json.del", key, path, as: .update, timeout).reply
-        guard case .integer(let count) = reply else { throw Failure.unexpectedResponse.indefinite }
+        guard case .integer(let count) = reply else {
+            throw GrepvineFailure.unexpectedResponse.indefinite
+        }
         return Int(count)
     }
 
@@ -85,7 +87,7 @@ extension Client {
     ) async throws -> [Number?] {
         let step = try encodeJSON(amount)
         let (reply, _) = try await run("json.numincrby", key, path, [step], as: .increment, timeout)
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             guard case .byProtocol(.bytes(let json), _) = reply else { throw .unexpectedResponse }
             return try decodeJSON(json, of: key.grepvineKey, as: [Number?].self)
         } catch {
@@ -99,7 +101,7 @@ extension Client {
     ) async throws -> GrepvineVersion {
         let (reply, version) = try await run(name, key, path, [json], as: .update, timeout)
         guard reply == .ok else {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest, "the parent of \(path) is not an object; nothing was written")
         }
         return version
@@ -108,9 +110,9 @@ extension Client {
     private func run(
         _ name: String, _ key: some GrepvineKeyConvertible, _ path: String,
         _ operands: [[UInt8]] = [], as operation: ObservedOperation.Name, _ timeout: Duration?
-    ) async throws -> (reply: CommandReply, version: Version) {
+    ) async throws -> (reply: CommandReply, version: GrepvineVersion) {
         guard ["$", "$.", "$["].contains(path.prefix(2)) else {
-            throw Failure(.badRequest, "a JSON path begins with $. or $[; nothing was sent")
+            throw GrepvineFailure(.badRequest, "a JSON path begins with $. or $[; nothing was sent")
         }
         let command = AtomicCommand([Array(name.utf8), Array(path.utf8)] + operands)
         return try await observe(operation) {

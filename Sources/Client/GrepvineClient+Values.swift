@@ -3,7 +3,7 @@ import GrepvineTransport
 
 /// Reads, writes, deletes and expiry. A nil consistency level means the configuration's level, or
 /// the cluster's default if that is nil too. A nil timeout means the configuration's.
-extension Client {
+extension GrepvineClient {
     /// Reads the value of a key, like Redis's `GET`.
     ///
     /// If the client has a near cache, a read that names no consistency level goes through it; see
@@ -36,9 +36,10 @@ extension Client {
     /// Reads a key from the cluster, after `cachedEntry` has not answered.
     @inline(__always)
     func fetch(
-        _ key: Key, _ consistency: Consistency?, _ atLeast: Version?, _ timeout: Duration?,
+        _ key: GrepvineKey, _ consistency: GrepvineConsistency?, _ atLeast: GrepvineVersion?,
+        _ timeout: Duration?,
         failsFast: Bool = false
-    ) async throws -> Entry? {
+    ) async throws -> GrepvineEntry? {
         let read = try readCall(key, consistency, atLeast, timeout)
         read.call.failsFast = failsFast
         let entry = try await perform(read)
@@ -47,8 +48,9 @@ extension Client {
 
     @inline(never)
     private func readCall(
-        _ key: Key, _ consistency: Consistency?, _ atLeast: Version?, _ timeout: Duration?
-    ) throws -> TypedCall<Entry?> {
+        _ key: GrepvineKey, _ consistency: GrepvineConsistency?, _ atLeast: GrepvineVersion?,
+        _ timeout: Duration?
+    ) throws -> TypedCall<GrepvineEntry?> {
         try validate(key)
         return makeCall(
             readRequest(for: key, consistency, atLeast: atLeast), to: .owner(Partition(of: key)),
@@ -194,8 +196,8 @@ extension Client {
 
     /// Returns the time left until the expiry that `expiry` finds in the key's entry.
     package func timeToLive(
-        of key: Key, _ consistency: Consistency?, _ timeout: Duration? = nil,
-        expiry: @Sendable (Entry) -> WallTime?
+        of key: GrepvineKey, _ consistency: GrepvineConsistency?, _ timeout: Duration? = nil,
+        expiry: @Sendable (GrepvineEntry) -> GrepvineTime?
     ) async throws -> GrepvineTimeToLive {
         try validate(key)
         let typedRequest = TypedRequest.entry(of: key, consistency ?? configuration.readConsistency)
@@ -209,8 +211,9 @@ extension Client {
     }
 
     private func setExpiration(
-        _ key: Key, _ expiration: Expiration, _ consistency: Consistency?, _ timeout: Duration?
-    ) async throws -> WriteReceipt {
+        _ key: GrepvineKey, _ expiration: GrepvineExpiration, _ consistency: GrepvineConsistency?,
+        _ timeout: Duration?
+    ) async throws -> GrepvineWriteReceipt {
         let level = writeLevel(of: key, consistency)
         return try await write(
             .expire(key, expiration, level), key, timeout,
@@ -219,36 +222,41 @@ extension Client {
 
     @inline(__always)
     private func write(
-        _ request: @autoclosure () -> Request, _ key: Key, _ timeout: Duration?,
+        _ request: @autoclosure () -> Request, _ key: GrepvineKey, _ timeout: Duration?,
         as name: ObservedOperation.Name
-    ) async throws -> WriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         if instruments == nil { return try await perform(try writeCall(request, key, timeout)) }
         return try await observe(name) { try await perform(try writeCall(request, key, timeout)) }
     }
 
     @inline(never)
-    private func writeCall(_ request: () -> Request, _ key: Key, _ timeout: Duration?) throws
-        -> TypedCall<WriteReceipt>
+    private func writeCall(_ request: () -> Request, _ key: GrepvineKey, _ timeout: Duration?)
+        throws
+        -> TypedCall<GrepvineWriteReceipt>
     {
         try validate(key)
         return makeCall(.receipt(for: request()), to: .owner(Partition(of: key)), timeout: timeout)
     }
 
     @discardableResult @inline(__always)
-    func validate(_ key: some GrepvineKeyConvertible) throws(Failure) -> Key {
+    func validate(_ key: some GrepvineKeyConvertible) throws(GrepvineFailure) -> GrepvineKey {
         let key = key.grepvineKey
-        if let text = Key.validationError(key.bytes) { throw Self.failure(for: key, text) }
+        if let text = GrepvineKey.validationError(key.bytes) { throw Self.failure(for: key, text) }
         return key
     }
 
-    private static func failure(for key: Key, _ validationError: String) -> Failure {
-        if key.bytes.isEmpty { return Failure(.badRequest, "the key is empty; nothing was sent") }
-        guard key.bytes.count > Key.maxLength else {
-            return Failure(.badRequest, "\(validationError); nothing was sent")
+    private static func failure(for key: GrepvineKey, _ validationError: String) -> GrepvineFailure
+    {
+        if key.bytes.isEmpty {
+            return GrepvineFailure(.badRequest, "the key is empty; nothing was sent")
         }
-        return Failure(
+        guard key.bytes.count > GrepvineKey.maxLength else {
+            return GrepvineFailure(.badRequest, "\(validationError); nothing was sent")
+        }
+        return GrepvineFailure(
             .tooLarge,
-            "the key is \(key.bytes.count) bytes, the limit is \(Key.maxLength); nothing was sent")
+            "the key is \(key.bytes.count) bytes, the limit is \(GrepvineKey.maxLength); nothing was sent"
+        )
     }
 }
 
@@ -262,7 +270,7 @@ public enum GrepvineTimeToLive: Hashable, Sendable {
     case remaining(Duration)
 }
 
-extension Entry {
+extension GrepvineEntry {
     /// The value decoded as UTF-8, or nil if it is not valid UTF-8 or is a collection.
     public var text: String? {
         contentType.isCollection ? nil : String(validating: value, as: UTF8.self)

@@ -80,9 +80,9 @@ public final class GrepvineClient: Sendable {
     /// The topology that the client last received; nil before the first, and with a proxy.
     var knownTopology: Topology? { (try? lifecycle.dispatcher())?.sharedTopology.withLock { $0 } }
 
-    private func beginRun() throws(Failure) {
+    private func beginRun() throws(GrepvineFailure) {
         guard lifecycle.beginRun() else {
-            throw Failure(.alreadyRunning, "run() can be called only once")
+            throw GrepvineFailure(.alreadyRunning, "run() can be called only once")
         }
         if !lifecycle.isStarted { try start() }
     }
@@ -103,7 +103,7 @@ public final class GrepvineClient: Sendable {
 public func withClient<Value>(
     _ configuration: GrepvineClientConfiguration, _ body: (GrepvineClient) async throws -> Value
 ) async throws -> Value {
-    let client = Client(configuration)
+    let client = GrepvineClient(configuration)
     try client.start()
     do {
         let value = try await body(client)
@@ -115,15 +115,15 @@ public func withClient<Value>(
     }
 }
 
-extension Client {
+extension GrepvineClient {
     /// Sends a request to the node at `address`, or to any node if it is nil, and returns the
     /// result that `extract` finds in the response. For the command line, so cancellation is a
     /// failure with the code `cancelled`.
     func send<Output: Sendable>(
-        _ request: Request, at address: Address? = nil, timeout: Duration? = nil,
+        _ request: Request, at address: GrepvineAddress? = nil, timeout: Duration? = nil,
         _ extract: @escaping @Sendable (Response) -> Output?
-    ) async throws(Failure) -> Output {
-        try await Failure.catching {
+    ) async throws(GrepvineFailure) -> Output {
+        try await GrepvineFailure.catching {
             try await send(TypedRequest(request, extract), of: .init(address), timeout: timeout)
         }
     }
@@ -203,7 +203,7 @@ extension Client {
     func submit(
         _ request: Request, to target: PendingCall.Target, timeout: Duration,
         isInternal: Bool = false
-    ) throws(Failure) -> PendingCall {
+    ) throws(GrepvineFailure) -> PendingCall {
         let call = PendingCall(
             request, to: target, timeout: timeout, at: SystemClock.instant(),
             isInternal: isInternal)
@@ -211,12 +211,12 @@ extension Client {
         return call
     }
 
-    private func submit(_ call: PendingCall) throws(Failure) {
+    private func submit(_ call: PendingCall) throws(GrepvineFailure) {
         let dispatcher = try lifecycle.dispatcher()
         if instruments != nil { call.operation = ObservedOperation.current }
         if dispatcher.completeInProcess(call) || dispatcher.submissions.post(call) { return }
         if dispatcher.isStopping { throw .clientShutDown }
-        throw Failure(
+        throw GrepvineFailure(
             .overloaded,
             "the client's submission queue is full (\(dispatcher.submissions.capacity)"
                 + " calls); nothing was sent")

@@ -125,7 +125,7 @@ public struct GrepvineClientConfiguration: Sendable {
     }
 }
 
-extension ClientConfiguration {
+extension GrepvineClientConfiguration {
     /// The configuration with its open-ended settings limited, so that no sum overflows.
     var clamped: Self {
         var copy = self

@@ -6,7 +6,7 @@ public import GrepvineDistCore
     public import Foundation
 #endif
 
-extension Failure.Code {
+extension GrepvineFailure.Code {
     /// The client has not been started, or has been shut down. Nothing was sent.
     public static let notRunning = GrepvineFailure.Code(rawValue: "not-running")
     /// `start()` or `run()` was called a second time.
@@ -24,7 +24,7 @@ extension Failure.Code {
     public static let badValue = GrepvineFailure.Code(rawValue: "bad-value")
 }
 
-extension Failure {
+extension GrepvineFailure {
     /// Whether the failure may be transient, so that a retry can succeed.
     ///
     /// Retrying a read is always safe. Retry a write only if `isDefinite` is also true, or pass the
@@ -41,14 +41,14 @@ extension Failure {
     /// Converts the error of a client call. `CancellationError` becomes an indefinite `cancelled`,
     /// because a cancelled write may have been applied.
     package init(callError error: any Error) {
-        self = error as? Failure ?? Failure.taskCancelled.indefinite
+        self = error as? GrepvineFailure ?? GrepvineFailure.taskCancelled.indefinite
     }
 
     /// Runs client calls for a caller that handles cancellation like any other failure.
     package static func catching<Value>(
         _ calls: () async throws -> Value
-    ) async throws(Failure) -> Value {
-        do { return try await calls() } catch { throw Failure(callError: error) }
+    ) async throws(GrepvineFailure) -> Value {
+        do { return try await calls() } catch { throw GrepvineFailure(callError: error) }
     }
 
     /// Converts the error reply of a command.
@@ -60,14 +60,14 @@ extension Failure {
         }
     }
 
-    static func collection(at key: Key) -> Failure {
-        Failure(.wrongType, "the key \(key) holds a collection instead of a string")
+    static func collection(at key: GrepvineKey) -> GrepvineFailure {
+        GrepvineFailure(.wrongType, "the key \(key) holds a collection instead of a string")
     }
 
-    static let taskCancelled = Failure(.cancelled, "the task was cancelled")
-    static let neverStarted = Failure(
+    static let taskCancelled = GrepvineFailure(.cancelled, "the task was cancelled")
+    static let neverStarted = GrepvineFailure(
         .notRunning, "the client is not running; call start() or run(), or use withClient")
-    static let clientShutDown = Failure(
+    static let clientShutDown = GrepvineFailure(
         .notRunning, "the client was shut down and cannot be restarted")
 }
 

@@ -6,7 +6,7 @@ public protocol GrepvineKeyConvertible: Sendable {
     var grepvineKey: GrepvineKey { get }
 }
 
-extension Key: GrepvineKeyConvertible {
+extension GrepvineKey: GrepvineKeyConvertible {
     /// The key itself.
     public var grepvineKey: GrepvineKey { self }
 }
@@ -16,7 +16,7 @@ extension Substring: GrepvineKeyConvertible {}
 
 extension GrepvineKeyConvertible where Self: StringProtocol {
     /// The key made of this string's UTF-8 encoding.
-    public var grepvineKey: GrepvineKey { Key(self) }
+    public var grepvineKey: GrepvineKey { GrepvineKey(self) }
 }
 
 extension Dictionary where Key == GrepvineKey {

@@ -9,12 +9,12 @@ public import GrepvineDistCore
 ///     let users = client.namespace("users", of: User.self)
 ///     try await users.set("7", User(name: "Ada"))  // writes the key users:7
 public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
-    let client: Client
+    let client: GrepvineClient
     /// The text that precedes each ID: the namespace's name and the separator.
     public let prefix: String
 
     /// Returns the key that stores the value with this ID, for use with the client's methods.
-    public func key(for id: String) -> GrepvineKey { Key(prefix + id) }
+    public func key(for id: String) -> GrepvineKey { GrepvineKey(prefix + id) }
 
     /// Returns the ID of a key, such as that of a grep hit. Returns nil if the key is outside the
     /// namespace or its ID is not valid UTF-8.
@@ -50,8 +50,8 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
         let keys = ids.map { (id: $0, key: key(for: $0)) }
         let found = try await client.get(
             keys.map(\.key), as: Value.self, consistency: consistency, timeout: timeout)
-        var values: [Key: Value] = [:]
-        for (id, key) in keys { if let value = found[key] { values[Key(id)] = value } }
+        var values: [GrepvineKey: Value] = [:]
+        for (id, key) in keys { if let value = found[key] { values[GrepvineKey(id)] = value } }
         return values
     }
 
@@ -133,14 +133,14 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
         timeout: Duration? = nil
     ) -> some AsyncSequence<String, any Error> & Sendable {
         let query = GrepQuery.listingKeys(withPrefix: key(for: idPrefix).bytes)
-        return KeyStream(client, query, consistency, timeout) { key throws(Failure) in
+        return KeyStream(client, query, consistency, timeout) { key throws(GrepvineFailure) in
             try requiredID(of: key)
         }
     }
 
-    private func requiredID(of key: Key) throws(Failure) -> String {
+    private func requiredID(of key: GrepvineKey) throws(GrepvineFailure) -> String {
         guard let id = id(of: key) else {
-            throw Failure(.badValue, "the ID of key \(key) is not valid UTF-8")
+            throw GrepvineFailure(.badValue, "the ID of key \(key) is not valid UTF-8")
         }
         return id
     }
@@ -149,7 +149,7 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
     public func values(matching query: GrepQuery)
         -> some AsyncSequence<(id: String, value: Value), any Error> & Sendable
     {
-        ValueStream(client, confined(query)) { (key, value: Value) throws(Failure) in
+        ValueStream(client, confined(query)) { (key, value: Value) throws(GrepvineFailure) in
             (id: try requiredID(of: key), value: value)
         }
     }
@@ -183,7 +183,7 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
     }
 }
 
-extension Client {
+extension GrepvineClient {
     /// Returns a typed view of the keys that begin with `name` and `separator`. Nothing is sent.
     ///
     /// - Parameters:

@@ -17,11 +17,11 @@ import GrepvineTransport
 public final class GrepvineSession: @unchecked Sendable {
     // Sendable: `seen` is guarded by the lock.
 
-    let client: Client
+    let client: GrepvineClient
     private let lock = Lock()
     private var seen: SessionVersions
 
-    init(_ client: Client, capacity: Int) {
+    init(_ client: GrepvineClient, capacity: Int) {
         self.client = client
         seen = SessionVersions(capacity: capacity)
     }
@@ -42,7 +42,7 @@ public final class GrepvineSession: @unchecked Sendable {
         -> GrepvineEntry?
     {
         let key = key.grepvineKey
-        let entry: Entry?
+        let entry: GrepvineEntry?
         switch minVersion(of: key) {
         case .none:
             entry = try await client.getFromCacheOrOneOwner(key, atLeast: nil, timeout: timeout)
@@ -166,7 +166,7 @@ public final class GrepvineSession: @unchecked Sendable {
     /// and a grep may return stale results for them.
     public var hasUntrackedKeys: Bool { lock.withLock { seen.hasUntrackedKeys } }
 
-    func minVersion(of key: Key) -> SessionVersions.MinVersion {
+    func minVersion(of key: GrepvineKey) -> SessionVersions.MinVersion {
         lock.withLock { seen.minVersion(of: key) }
     }
 
@@ -176,7 +176,7 @@ public final class GrepvineSession: @unchecked Sendable {
         return query
     }
 
-    func record(_ hit: DocumentHit) {
+    func record(_ hit: GrepHit) {
         lock.withLock { seen.recordWithoutEvicting(hit.version, of: hit.key) }
     }
 
@@ -192,12 +192,12 @@ public final class GrepvineSession: @unchecked Sendable {
     }
 }
 
-extension Client {
+extension GrepvineClient {
     /// Creates a session that provides read-your-writes consistency.
     ///
     /// - Parameter capacity: The maximum number of keys whose versions the session tracks, at least
     ///   1. Beyond that, the oldest keys are evicted.
     public func session(maxKeys capacity: Int = 10_000) -> GrepvineSession {
-        Session(self, capacity: capacity)
+        GrepvineSession(self, capacity: capacity)
     }
 }

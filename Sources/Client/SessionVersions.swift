@@ -7,29 +7,29 @@ struct SessionVersions {
     enum MinVersion: Hashable {
         /// The session has never seen the key, so any version is acceptable.
         case none
-        case version(Version)
+        case version(GrepvineVersion)
         /// The key is not tracked, but the session may have seen it.
         case unknown
     }
 
     private let capacity: Int
-    private var versions: [Key: Version] = [:]
+    private var versions: [GrepvineKey: GrepvineVersion] = [:]
     /// A ring buffer of the keys in insertion order, starting at index `oldest`.
-    private var keys: [Key] = []
+    private var keys: [GrepvineKey] = []
     private var oldest = 0
     private(set) var hasUntrackedKeys = false
 
     /// - Parameter capacity: The maximum number of keys; values below 1 are raised to 1.
     init(capacity: Int) { self.capacity = max(1, capacity) }
 
-    mutating func record(_ version: Version, of key: Key) {
+    mutating func record(_ version: GrepvineVersion, of key: GrepvineKey) {
         guard let known = versions[key] else { return add(key, version) }
         if version > known { versions[key] = version }
     }
 
     /// Records a version only if that evicts no other key. Used for grep hits, which can be very
     /// numerous.
-    mutating func recordWithoutEvicting(_ version: Version, of key: Key) {
+    mutating func recordWithoutEvicting(_ version: GrepvineVersion, of key: GrepvineKey) {
         guard versions[key] == nil, keys.count == capacity else { return record(version, of: key) }
         hasUntrackedKeys = true
     }
@@ -51,7 +51,7 @@ struct SessionVersions {
         }
     }
 
-    private mutating func add(_ key: Key, _ version: Version) {
+    private mutating func add(_ key: GrepvineKey, _ version: GrepvineVersion) {
         versions[key] = version
         guard keys.count == capacity else { return keys.append(key) }
         versions[keys[oldest]] = nil
@@ -60,7 +60,7 @@ struct SessionVersions {
         hasUntrackedKeys = true
     }
 
-    func minVersion(of key: Key) -> MinVersion {
+    func minVersion(of key: GrepvineKey) -> MinVersion {
         versions[key].map(MinVersion.version) ?? (hasUntrackedKeys ? .unknown : .none)
     }
 }

@@ -5,7 +5,7 @@ package import GrepvineDocuments
 extension AtomicCommand {
     /// The inputs of a command other than its arguments and the key's value.
     package struct Context: Sendable {
-        package var now: WallTime
+        package var now: GrepvineTime
         /// Microseconds past `now`, below 1,000. No two commands on a node get the same time,
         /// because scripts derive unique names from it.
         package var microseconds: Int64
@@ -23,7 +23,7 @@ extension AtomicCommand {
         var isSystemRecord = false
         /// The version of the value or its tombstone. It is `.zero` if the key has no record, and
         /// nil if the value was modified after it was read.
-        package var version: Version?
+        package var version: GrepvineVersion?
         /// The command's key and the prefix rules, which only the JSON commands obey.
         var key: [UInt8] = []
         let rules: PrefixRules
@@ -31,7 +31,8 @@ extension AtomicCommand {
         let pathType: (any JSONLocator.Type)?
 
         package init(
-            now: WallTime, microseconds: Int64 = 0, maxValueSize: Int, version: Version? = nil,
+            now: GrepvineTime, microseconds: Int64 = 0, maxValueSize: Int,
+            version: GrepvineVersion? = nil,
             maxReplySize: Int = CommandReply.maxSize, rules: PrefixRules = PrefixRules(),
             pathType: (any JSONLocator.Type)? = nil
         ) {
@@ -45,7 +46,7 @@ extension AtomicCommand {
         }
 
         /// A context for looking at a stored value, in which no field has expired.
-        static let inspection = Context(now: WallTime(milliseconds: .min), maxValueSize: .max)
+        static let inspection = Context(now: GrepvineTime(milliseconds: .min), maxValueSize: .max)
     }
 
     typealias Handler =

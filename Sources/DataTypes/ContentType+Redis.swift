@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 
-extension ContentType {
+extension GrepvineContentType {
     /// The content type that a collection has once it is chunked.
-    var chunked: ContentType {
+    var chunked: GrepvineContentType {
         switch self {
         case .list: .chunkedList
         case .hash: .chunkedHash
@@ -16,7 +16,7 @@ extension ContentType {
     /// Returns the numeric type code (`kind`) for a Redis type name such as `hash`. An unknown name
     /// yields 255, which matches no type.
     package static func kind(redisName: String) -> UInt8 {
-        let all: [ContentType] = [.bytes, .hash, .list, .set, .sortedSet, .stream]
+        let all: [GrepvineContentType] = [.bytes, .hash, .list, .set, .sortedSet, .stream]
         return all.first { $0.redisName == redisName }?.kind ?? 255
     }
 

@@ -12,8 +12,8 @@ package struct StoredValue: Sendable {
         case stream(StreamValue)
     }
 
-    package private(set) var contentType: ContentType
-    package var expiry: WallTime?
+    package private(set) var contentType: GrepvineContentType
+    package var expiry: GrepvineTime?
     /// The encoded value, or nil if `parsed` was modified after encoding.
     private var text: [UInt8]?
     /// Only a command that is running may leave both this and `text` nil.
@@ -22,7 +22,7 @@ package struct StoredValue: Sendable {
     package var chunks: ChunkCache?
 
     package init(
-        _ bytes: [UInt8], _ contentType: ContentType = .bytes, expiry: WallTime? = nil
+        _ bytes: [UInt8], _ contentType: GrepvineContentType = .bytes, expiry: GrepvineTime? = nil
     ) {
         text = bytes
         self.contentType = contentType
@@ -31,7 +31,7 @@ package struct StoredValue: Sendable {
 
     /// Creates a collection, or returns nil if it would be empty. The members of a sorted set must
     /// be in score order.
-    init?(elements: [CollectionElement], _ type: ContentType) {
+    init?(elements: [CollectionElement], _ type: GrepvineContentType) {
         guard !elements.isEmpty else { return nil }
         self.init(CollectionTextCodec.encode(elements), type)
     }
@@ -41,7 +41,8 @@ package struct StoredValue: Sendable {
         self.init(elements: members.sorted(by: <).map { $0.element }, .sortedSet)
     }
 
-    fileprivate init(_ parsed: ParsedForm, _ type: ContentType, replacing old: StoredValue?) {
+    fileprivate init(_ parsed: ParsedForm, _ type: GrepvineContentType, replacing old: StoredValue?)
+    {
         (self.parsed, contentType, expiry, chunks) = (parsed, type, old?.expiry, old?.chunks)
     }
 
@@ -106,7 +107,7 @@ package struct StoredValue: Sendable {
 
 extension StoredValue? {
     /// Replaces the contents of a collection, and keeps its expiry and its source of chunks.
-    mutating func replace(with parsed: StoredValue.ParsedForm?, _ type: ContentType) {
+    mutating func replace(with parsed: StoredValue.ParsedForm?, _ type: GrepvineContentType) {
         self = parsed.map { StoredValue($0, type, replacing: self) }
     }
 }

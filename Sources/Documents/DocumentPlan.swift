@@ -2,8 +2,8 @@ package import GrepvineDistCore
 
 /// The type, lifetime and schema of a document that HTTP, MCP or ingest is about to write.
 package struct DocumentPlan {
-    package let type: ContentType
-    package let expiration: Expiration
+    package let type: GrepvineContentType
+    package let expiration: GrepvineExpiration
     private let schema: DocumentSchema?
 
     /// Decides each property from the request, the value that it edits and the prefix rule.
@@ -16,12 +16,13 @@ package struct DocumentPlan {
     ///   - isValidJSON: Whether the caller has already checked the value's syntax.
     ///   - rule: The properties of the key's prefix.
     package init(
-        type: ContentType?, expiration: Expiration?, inheritedType: ContentType = .bytes,
+        type: GrepvineContentType?, expiration: GrepvineExpiration?,
+        inheritedType: GrepvineContentType = .bytes,
         isEdit: Bool = false, isValidJSON: Bool = false,
         rule: (ttl: Duration?, schema: DocumentSchema?)
     ) {
-        let given = type ?? (inheritedType.isCollection ? ContentType.bytes : inheritedType)
-        let ruled: Expiration = rule.ttl.map(Expiration.after) ?? .never
+        let given = type ?? (inheritedType.isCollection ? GrepvineContentType.bytes : inheritedType)
+        let ruled: GrepvineExpiration = rule.ttl.map(GrepvineExpiration.after) ?? .never
         self.type = rule.schema == nil || given.isCollection ? given : .json
         self.expiration = expiration ?? (isEdit ? .keep : ruled)
         schema = rule.schema ?? (given == .json && !isValidJSON ? DocumentSchema.acceptingAll : nil)

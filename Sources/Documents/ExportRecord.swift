@@ -14,14 +14,16 @@ package struct ExportRecord: Hashable, Sendable {
         package let reason: String
     }
 
-    /// The key, without the prefix of an import. `Key.isValid` has not been checked.
+    /// The key, without the prefix of an import. `GrepvineKey.isValid` has not been checked.
     package var key: [UInt8]
     /// The type of a string or of an unchunked collection; never an internal type.
-    package var contentType: ContentType
-    package var expiry: WallTime?
+    package var contentType: GrepvineContentType
+    package var expiry: GrepvineTime?
     package var value: [UInt8]
 
-    package init(key: [UInt8], contentType: ContentType, expiry: WallTime?, value: [UInt8]) {
+    package init(
+        key: [UInt8], contentType: GrepvineContentType, expiry: GrepvineTime?, value: [UInt8]
+    ) {
         self.key = key
         self.contentType = contentType
         self.expiry = expiry
@@ -71,7 +73,7 @@ package struct ExportRecord: Hashable, Sendable {
 
     private static let openingBrace = Array("{".utf8)
     private static let keyName = Array(#""$key""#.utf8)
-    private static let types: [(name: String, type: ContentType)] = [
+    private static let types: [(name: String, type: GrepvineContentType)] = [
         ("bytes", .bytes), ("text", .text), ("json", .json), ("hash", .hash), ("list", .list),
         ("set", .set), ("zset", .sortedSet), ("stream", .stream),
     ]
@@ -82,7 +84,7 @@ package struct ExportRecord: Hashable, Sendable {
         case "value": value = try Self.readBytes(of: name, &json)
         case "type":
             let text = String(decoding: try Self.readBytes(of: name, &json), as: UTF8.self)
-            let unnamed = UInt8(text).map(ContentType.init).flatMap {
+            let unnamed = UInt8(text).map(GrepvineContentType.init).flatMap {
                 $0.isInternal || $0.isCollection ? nil : $0
             }
             guard let type = Self.types.first(where: { $0.name == text })?.type ?? unnamed else {
@@ -93,7 +95,7 @@ package struct ExportRecord: Hashable, Sendable {
             guard try json.nextValue() == .number, let time = json.integer, time > 0 else {
                 throw Self.invalid("expires must be a positive integer")
             }
-            expiry = WallTime(milliseconds: time)
+            expiry = GrepvineTime(milliseconds: time)
         default: throw Self.invalid("unknown member \(name.debugDescription)")
         }
     }

@@ -43,17 +43,17 @@ package struct PrefixRules: Sendable {
         position(for: key).flatMap { entries[$0].ttl }
     }
 
-    package func ttl(for key: Key) -> Duration? { ttl(for: key.bytes) }
+    package func ttl(for key: GrepvineKey) -> Duration? { ttl(for: key.bytes) }
 
     /// Returns the schema that a document must satisfy; nil if any value is accepted.
     package func schema(for key: some Collection<UInt8>) -> DocumentSchema? {
         position(for: key).flatMap { entries[$0].schema }
     }
 
-    package func schema(for key: Key) -> DocumentSchema? { schema(for: key.bytes) }
+    package func schema(for key: GrepvineKey) -> DocumentSchema? { schema(for: key.bytes) }
 
     /// Returns the properties that apply to a key, including the inherited ones.
-    package func rule(for key: Key) -> PrefixRule {
+    package func rule(for key: GrepvineKey) -> PrefixRule {
         PrefixRule(
             lifetime: ttl(for: key).map { .limited($0) },
             validation: schema(for: key).map { .schema($0.text) })

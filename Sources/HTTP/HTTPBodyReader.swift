@@ -48,7 +48,8 @@ struct HTTPBodyReader {
         guard let length = decoder.remainingLength, exceeds(limit, encodedSize: length) else {
             return
         }
-        throw HTTPProblem(Failure(.tooLarge, "the body has \(length) bytes, the limit is \(limit)"))
+        throw HTTPProblem(
+            GrepvineFailure(.tooLarge, "the body has \(length) bytes, the limit is \(limit)"))
     }
 
     /// Returns the next part of the body. The caller must call `advance` before the next call.
@@ -79,7 +80,8 @@ struct HTTPBodyReader {
         decodedSize += bytes.count
         guard decodedSize <= limit, !exceeds(limit, encodedSize: encodedSize) else {
             let body = compression == nil ? "body" : "decompressed body"
-            throw HTTPProblem(Failure(.tooLarge, "the \(body) exceeds the limit of \(limit) bytes"))
+            throw HTTPProblem(
+                GrepvineFailure(.tooLarge, "the \(body) exceeds the limit of \(limit) bytes"))
         }
         return .bytes(bytes)
     }

@@ -70,8 +70,9 @@ struct HTTPCall {
     /// Returns the query parameter `prefix`, which is empty if there is none.
     func keyPrefix() throws(HTTPProblem) -> [UInt8] {
         let prefix = parameter("prefix") ?? []
-        guard prefix.count <= Key.maxLength else {
-            throw .badRequest("prefix is \(prefix.count) bytes, the limit is \(Key.maxLength)")
+        guard prefix.count <= GrepvineKey.maxLength else {
+            throw .badRequest(
+                "prefix is \(prefix.count) bytes, the limit is \(GrepvineKey.maxLength)")
         }
         return prefix
     }
@@ -84,16 +85,16 @@ struct HTTPCall {
     }
 
     /// Returns the level in the query parameter `consistency`; nil if there is none.
-    func consistency() throws(HTTPProblem) -> Consistency? {
+    func consistency() throws(HTTPProblem) -> GrepvineConsistency? {
         guard let text = text("consistency") else { return nil }
-        guard let level = Consistency(text) else {
+        guard let level = GrepvineConsistency(text) else {
             throw .badRequest("consistency must be one, local_quorum, quorum or all")
         }
         return level
     }
 
     /// Checks an operation (rule U1). The first check counts towards the caller's rate limit.
-    mutating func authorize(_ operation: Operation, _ node: inout Node) throws(HTTPProblem) {
+    mutating func authorize(_ operation: Operation, _ node: Node) throws(HTTPProblem) {
         defer { isCounted = true }
         guard let denial = node.authorize(&caller, operation, isRepeated: isCounted) else { return }
         throw HTTPProblem(node.access.failure(for: denial, of: caller, node.context))
@@ -102,7 +103,7 @@ struct HTTPCall {
     /// Passes a request to the node, without authorising it. The handler gets the response with the
     /// returned number, never before this call returns. Many requests may be in flight.
     @discardableResult
-    mutating func submit(_ request: Request, deadline: Duration? = nil, _ node: inout Node)
+    mutating func submit(_ request: Request, deadline: Duration? = nil, _ node: Node)
         -> UInt64
     {
         let id = nextRequestID()
@@ -113,30 +114,32 @@ struct HTTPCall {
     }
 
     /// Has a worker thread decode a value. The handler gets `Entry.decodingResponse` or a failure.
-    mutating func decode(_ entry: Entry, _ node: inout Node) {
+    mutating func decode(_ entry: GrepvineEntry, _ node: Node) {
         let time = node.now.wall
-        runOnWorker(holding: entry.value.count, &node) { entry.decodingResponse(at: time) }
+        runOnWorker(holding: entry.value.count, node) { entry.decodingResponse(at: time) }
     }
 
     /// Has a worker thread compute the handler's next response from a value of `bytes` bytes.
     mutating func runOnWorker(
-        holding bytes: Int, _ node: inout Node, _ work: @escaping @Sendable () -> Response
+        holding bytes: Int, _ node: Node, _ work: @escaping @Sendable () -> Response
     ) {
         let task = WorkerTask(work)
         let effect = NodeEffect.decode(
-            { [weak task] in task?.run() ?? .failure(Failure(.cancelled, "the call has ended")) },
+            { [weak task] in
+                task?.run() ?? .failure(GrepvineFailure(.cancelled, "the call has ended"))
+            },
             nextRequestID())
         (workerTask, isDecoding) = (task, true)
         node.context.budget.hold(bytes, for: decoding)
         let size = bytes + DecodedValue.maxBytes
         if node.context.reserve(size, for: decoding, then: .effect(effect)) {
-            node.context.effects.append(effect)
+            node.context.perform(effect)
         }
     }
 
     /// Reserves memory for all pages if the response is the root of a chunked collection. Returns
     /// false if the handler must wait; it then gets the response again.
-    mutating func reservePages(after response: Response, _ node: inout Node) -> Bool {
+    mutating func reservePages(after response: Response, _ node: Node) -> Bool {
         guard case .entry(let root?) = response, root.contentType.isChunked else { return true }
         isDecoding = true
         let effect = NodeEffect.reply(response, nextRequestID())
@@ -155,14 +158,14 @@ struct HTTPCall {
     mutating func yield() { hasYielded = true }
 
     /// Sets the memory that holds the body. The server reads more only while the budget has room.
-    mutating func holdBody(_ bytes: Int, _ node: inout Node) {
+    mutating func holdBody(_ bytes: Int, _ node: Node) {
         node.context.metrics.http.bufferedBytes += bytes - bodyBytes
         bodyBytes = bytes
     }
 
     /// Releases the memory of the request, which has ended.
-    mutating func releaseMemory(_ node: inout Node) {
-        holdBody(0, &node)
+    mutating func releaseMemory(_ node: Node) {
+        holdBody(0, node)
         if isDecoding { node.context.budget.release(decoding) }
         workerTask = nil
     }
@@ -261,7 +264,7 @@ extension HTTPHeader {
 extension HTTPCall {
     /// Starts the span if the request is sampled. The caller must have been authenticated, so that
     /// unauthenticated clients cannot use up the rate limit.
-    mutating func beginSpan(for route: HTTPRoute, isEncrypted: Bool, _ node: inout Node) {
+    mutating func beginSpan(for route: HTTPRoute, isEncrypted: Bool, _ node: Node) {
         guard node.context.spans.isEnabled,
             !HTTPRoute.monitoring.contains(where: { $0.name == route.name })
         else { return }

@@ -9,7 +9,7 @@ import GrepvineTransport
 /// connection unless `endResponse` completes the response.
 protocol HTTPHandler {
     /// Begins the request, before any of the body is read.
-    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
 
     /// False to apply back-pressure: the session passes no body, and does not end it, meanwhile.
@@ -34,12 +34,12 @@ protocol HTTPHandler {
 
     /// Takes up to 64 KiB of a streamed body, decoded. The bytes are valid only during the call.
     mutating func receive(
-        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem)
 
     /// Marks the end of the request, also of one without a body. A buffered body is `call.body`.
-    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
 
     /// Takes the reason why the rest of the body cannot be read. A handler that does not throw it
@@ -51,19 +51,19 @@ protocol HTTPHandler {
 
     /// Takes the response to the request for which `HTTPCall.submit` returned `number`.
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem)
 
     /// Takes the result of a keyspace query that was started with `HTTPCall.nextRequestID`.
     mutating func deliver(
-        _ keys: KeyspaceQueryResult, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ keys: KeyspaceQueryResult, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem)
 
     /// Continues after the output has drained or after `HTTPCall.yield`. It may also be called when
     /// the handler has nothing to do.
-    mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
 
     /// Reports a problem in a response that has begun, if its format allows that.
@@ -71,11 +71,11 @@ protocol HTTPHandler {
 
     /// Releases what the handler holds in the node when the request ends for another reason than
     /// the handler's own response: a problem, a timeout or a disconnect.
-    mutating func cancel(_ call: inout HTTPCall, _ node: inout Node)
+    mutating func cancel(_ call: inout HTTPCall, _ node: Node)
 }
 
 extension HTTPHandler {
-    func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {}
 
@@ -94,29 +94,29 @@ extension HTTPHandler {
     var successor: (any HTTPHandler)? { nil }
 
     func receive(
-        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {}
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {}
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) { throw HTTPProblem(unexpected: response) }
 
     func deliver(
-        _ keys: KeyspaceQueryResult, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ keys: KeyspaceQueryResult, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {}
 
-    func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {}
 
     func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer) {}
 
-    func cancel(_ call: inout HTTPCall, _ node: inout Node) {}
+    func cancel(_ call: inout HTTPCall, _ node: Node) {}
 }

@@ -23,7 +23,7 @@ struct HTTPProblem: Error, Equatable {
 
     init(_ error: HTTPError) { self.init(error.status, Self.code(of: error), error.reason) }
 
-    init(_ failure: Failure) {
+    init(_ failure: GrepvineFailure) {
         let status = Self.status(of: failure.code)
         let headers: [HTTPHeader] =
             switch status {
@@ -38,13 +38,13 @@ struct HTTPProblem: Error, Equatable {
     }
 
     static func badRequest(_ detail: String) -> HTTPProblem {
-        HTTPProblem(400, Failure.Code.badRequest.rawValue, detail)
+        HTTPProblem(400, GrepvineFailure.Code.badRequest.rawValue, detail)
     }
 
     static func notFound(_ detail: String) -> HTTPProblem { HTTPProblem(404, "not-found", detail) }
 
     /// Creates the problem for a failure, or for a response of a type that was not asked for.
-    init(unexpected response: Response) { self.init(Failure(unexpected: response)) }
+    init(unexpected response: Response) { self.init(GrepvineFailure(unexpected: response)) }
 
     /// The outcome of a request whose connection closed. It is only counted and logged.
     static let disconnected = HTTPProblem(499, "disconnected", "the connection closed")
@@ -62,11 +62,11 @@ struct HTTPProblem: Error, Equatable {
         case 417: "expectation-failed"
         case 431: "head-too-large"
         case 505: "http-version"
-        default: Failure.Code.badRequest.rawValue
+        default: GrepvineFailure.Code.badRequest.rawValue
         }
     }
 
-    private static func status(of code: Failure.Code) -> Int {
+    private static func status(of code: GrepvineFailure.Code) -> Int {
         switch code {
         case .badRequest, .badPattern, .badCursor: 400
         case .unauthorized, .unauthenticated: 401

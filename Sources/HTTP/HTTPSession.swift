@@ -58,8 +58,7 @@ package struct HTTPSession {
         !isClosing && (exchange?.needsInput ?? (hasPartialHead || unreadBody != nil))
     }
 
-    package mutating func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer)
-    {
+    package mutating func receive(_ input: inout IOBuffer, node: Node, output: inout IOBuffer) {
         if caller == nil {
             caller = node.openCaller(origin, session: id)
             isAuthenticated = caller?.isAuthenticated == true
@@ -67,90 +66,90 @@ package struct HTTPSession {
         hasPartialHead = false
         exchange?.isThrottled = false
         while wantsInput, !output.isBacklogged {
-            guard let exchange = exchange ?? nextExchange(&input, &node, &output) else { return }
+            guard let exchange = exchange ?? nextExchange(&input, node, &output) else { return }
             do throws(HTTPProblem) {
                 if !exchange.hasStarted {
                     let route = try exchange.resolve(in: routes)
-                    guard try authenticate(&exchange.call, for: route, &node) else { return }
-                    exchange.call.beginSpan(for: route, isEncrypted: origin.isEncrypted, &node)
-                    try exchange.start(route, &node, &output)
+                    guard try authenticate(&exchange.call, for: route, node) else { return }
+                    exchange.call.beginSpan(for: route, isEncrypted: origin.isEncrypted, node)
+                    try exchange.start(route, node, &output)
                 }
-                try exchange.proceed(&input, &node, &output)
+                try exchange.proceed(&input, node, &output)
             } catch {
-                exchange.fail(error, &node, &output)
+                exchange.fail(error, node, &output)
             }
             guard exchange.isFinished else {
-                if isDraining { drain(node: &node, output: &output) }
+                if isDraining { drain(node: node, output: &output) }
                 return
             }
-            finish(exchange, &node)
+            finish(exchange, node)
         }
     }
 
     /// Handles the node's response to request `number`. The server calls `receive` afterwards.
     package mutating func deliver(
-        _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard let exchange, number > exchange.previousNumber else { return }
         guard exchange.hasStarted else { return login.receive(response) }
-        do { try exchange.deliver(response, number, &node, &output) } catch {
-            exchange.fail(error, &node, &output)
+        do { try exchange.deliver(response, number, node, &output) } catch {
+            exchange.fail(error, node, &output)
         }
-        if exchange.isFinished { finish(exchange, &node) }
+        if exchange.isFinished { finish(exchange, node) }
     }
 
     package mutating func deliver(
-        _ keys: KeyspaceQueryResult, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        _ keys: KeyspaceQueryResult, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard let exchange, number > exchange.previousNumber else { return }
-        do { try exchange.deliver(keys, number, &node, &output) } catch {
-            exchange.fail(error, &node, &output)
+        do { try exchange.deliver(keys, number, node, &output) } catch {
+            exchange.fail(error, node, &output)
         }
-        if exchange.isFinished { finish(exchange, &node) }
+        if exchange.isFinished { finish(exchange, node) }
     }
 
     /// Makes the next response the last of the connection, because the node is shutting down. A
     /// stream of changes ends at once.
-    package mutating func drain(node: inout Node, output: inout IOBuffer) {
+    package mutating func drain(node: Node, output: inout IOBuffer) {
         isDraining = true
         exchange?.isLast = true
         let text = "this node is shutting down; resume from the last cursor at another node"
-        interruptFeed(Failure(.unavailable, text), &node, &output)
+        interruptFeed(GrepvineFailure(.unavailable, text), node, &output)
     }
 
     /// Ends the request in progress, and then the connection, if it is a stream of changes.
     private mutating func interruptFeed(
-        _ failure: Failure, _ node: inout Node, _ output: inout IOBuffer
+        _ failure: GrepvineFailure, _ node: Node, _ output: inout IOBuffer
     ) {
         guard let exchange, exchange.isFeed else { return }
         (exchange.isLast, hasInterruptedFeed) = (true, true)
-        exchange.fail(HTTPProblem(failure), &node, &output)
-        finish(exchange, &node)
+        exchange.fail(HTTPProblem(failure), node, &output)
+        finish(exchange, node)
     }
 
     /// Answers a request that arrives too slowly, and closes the connection.
-    package mutating func timeOut(node: inout Node, output: inout IOBuffer) {
+    package mutating func timeOut(node: Node, output: inout IOBuffer) {
         let problem = HTTPProblem(408, "request-timeout", "the request arrived too slowly")
         if let exchange {
             exchange.isLast = true
-            exchange.fail(problem, &node, &output)
-            finish(exchange, &node)
+            exchange.fail(problem, node, &output)
+            finish(exchange, node)
         } else if unreadBody == nil {
-            refuse(problem, &node, &output)
+            refuse(problem, node, &output)
         }
         isClosing = true
     }
 
     /// Ends the request in progress, because the connection is closed.
-    package mutating func close(node: inout Node) {
+    package mutating func close(node: Node) {
         isClosing = true
         guard let exchange else { return }
-        exchange.abandon(.disconnected, &node)
-        finish(exchange, &node)
+        exchange.abandon(.disconnected, node)
+        finish(exchange, node)
     }
 
     private mutating func nextExchange(
-        _ input: inout IOBuffer, _ node: inout Node, _ output: inout IOBuffer
+        _ input: inout IOBuffer, _ node: Node, _ output: inout IOBuffer
     ) -> HTTPExchange? {
         unreadBody?.discard(&input)
         guard unreadBody?.isComplete != false else { return nil }
@@ -160,20 +159,20 @@ package struct HTTPSession {
                 hasPartialHead = head.hasStarted || !input.isEmpty
                 return nil
             }
-            let id = beginRequest(offeredID: request.header("x-request-id"), &node)
+            let id = beginRequest(offeredID: request.header("x-request-id"), node)
             exchange = HTTPExchange(
                 HTTPCall(
                     request, id: id, caller: Caller(origin: origin, session: self.id),
                     lastNumber: lastNumber, now: node.now.instant))
             if isDraining { exchange?.isLast = true }
         } catch {
-            refuse(HTTPProblem(error), &node, &output)
+            refuse(HTTPProblem(error), node, &output)
         }
         return exchange
     }
 
     /// Counts a request and returns its ID: the client's if that is safe to log and to echo.
-    private mutating func beginRequest(offeredID: String?, _ node: inout Node) -> String {
+    private mutating func beginRequest(offeredID: String?, _ node: Node) -> String {
         node.context.metrics.http.requests += 1
         requestCount += 1
         if let offered = offeredID?.utf8, (1...128).contains(offered.count),
@@ -188,9 +187,9 @@ package struct HTTPSession {
 
     /// Answers a request whose head could not be read.
     private mutating func refuse(
-        _ problem: HTTPProblem, _ node: inout Node, _ output: inout IOBuffer
+        _ problem: HTTPProblem, _ node: Node, _ output: inout IOBuffer
     ) {
-        let id = beginRequest(offeredID: nil, &node)
+        let id = beginRequest(offeredID: nil, node)
         problem.document(requestID: id).withUnsafeBytes {
             output.appendHTTPResponse(
                 status: problem.status,
@@ -204,8 +203,8 @@ package struct HTTPSession {
         isClosing = true
     }
 
-    private mutating func finish(_ exchange: HTTPExchange, _ node: inout Node) {
-        exchange.call.releaseMemory(&node)
+    private mutating func finish(_ exchange: HTTPExchange, _ node: Node) {
+        exchange.call.releaseMemory(node)
         let call = exchange.call
         var record = HTTPRequestRecord(
             id: call.id, status: call.status ?? HTTPProblem.disconnected.status,
@@ -232,21 +231,21 @@ package struct HTTPSession {
 extension HTTPSession {
     /// Identifies the sender of a request. Returns false if the request must wait for a login.
     private mutating func authenticate(
-        _ call: inout HTTPCall, for route: HTTPRoute, _ node: inout Node
+        _ call: inout HTTPCall, for route: HTTPRoute, _ node: Node
     ) throws(HTTPProblem) -> Bool {
         if case .open = route.permission { return true }
         var caller = node.openCaller(origin, session: id)
         if let header = call.request.header("authorization") {
             let credentials = Credentials(authorization: header)
             if let credentials, login.isAnswered || !Self.ignores(credentials, node) {
-                switch login.logIn(&caller, credentials, call.nextRequestID(), node: &node) {
+                switch login.logIn(&caller, credentials, call.nextRequestID(), node: node) {
                 case .accepted: break
                 case .pending: return false
                 case .refused(let failure): throw HTTPProblem(failure)
                 }
             } else if !node.allowsAnonymousClients {
                 let text = "the Authorization header holds neither a token nor a user and password"
-                throw HTTPProblem(Failure(.unauthenticated, text))
+                throw HTTPProblem(GrepvineFailure(.unauthenticated, text))
             }
         }
         guard caller.isAuthenticated else {
@@ -257,14 +256,14 @@ extension HTTPSession {
     }
 
     /// Returns whether an open node does not know the user, who may be that of a proxy before it.
-    private static func ignores(_ credentials: Credentials, _ node: borrowing Node) -> Bool {
+    private static func ignores(_ credentials: Credentials, _ node: Node) -> Bool {
         node.allowsAnonymousClients && credentials.tokenID == nil
             && node.access.user(named: credentials.user ?? "") == nil
     }
 
     /// Applies a change of the users and tokens. Returns false if the connection must close,
     /// because its credentials are no longer valid or a request in progress has other permissions.
-    package mutating func revalidate(node: inout Node, output: inout IOBuffer) -> Bool {
+    package mutating func revalidate(node: Node, output: inout IOBuffer) -> Bool {
         var isValid = true
         if let exchange, exchange.call.caller.isAuthenticated {
             let permissions = exchange.call.caller.permissions
@@ -273,15 +272,16 @@ extension HTTPSession {
             if !isValid {
                 let failure =
                     isKnown
-                    ? Failure(.permissionDenied, "the caller's permissions have changed")
-                    : Failure(.unauthenticated, "the credentials have expired or were revoked")
-                interruptFeed(failure, &node, &output)
+                    ? GrepvineFailure(.permissionDenied, "the caller's permissions have changed")
+                    : GrepvineFailure(
+                        .unauthenticated, "the credentials have expired or were revoked")
+                interruptFeed(failure, node, &output)
             }
         } else if var caller {
             isValid = node.revalidate(&caller)
             self.caller = caller
         }
-        if !isValid { close(node: &node) }
+        if !isValid { close(node: node) }
         return isValid
     }
 }

@@ -280,13 +280,13 @@ extension JSONWriter {
         guard let part else { return literal("null") }
         switch part {
         case is Bool, is any BinaryInteger: literal("\(part)")
-        case is String, is NodeID, is Address, is KeyID, is Probability, is ChaosDirections:
+        case is String, is NodeID, is GrepvineAddress, is KeyID, is Probability, is ChaosDirections:
             value("\(part)")
         case let number as Double: literal(number.isFinite ? "\(number)" : "null")
         case let time as Duration: encode(time.wholeMilliseconds)
         case let slot as Slot: encode(slot.number)
         case let partition as Partition: encode(partition.number)
-        case let key as Key: object { $0.member("text", orBase64: "bytes", key.bytes) }
+        case let key as GrepvineKey: object { $0.member("text", orBase64: "bytes", key.bytes) }
         default:
             let encoder = ShapeEncoder.split(part)
             switch encoder.shape {

@@ -3,11 +3,12 @@ package import GrepvineDistCore
 import GrepvineJSON
 import GrepvineSearch
 
-extension Entry {
+extension GrepvineEntry {
     /// Replaces the value by its decoded text, with grep's line numbers, and returns the encodings.
     /// A line that grep skips, such as the metadata of a stream, is left empty. A text of more than
     /// `limit` bytes is cut, and is `oversized`. A hash becomes a JSON object.
-    package mutating func removeEncodings(at time: WallTime, limit: Int = .max) -> GrepEncodings {
+    package mutating func removeEncodings(at time: GrepvineTime, limit: Int = .max) -> GrepEncodings
+    {
         let encodings: GrepEncodings
         if contentType.isCollection {
             encodings = decodeElements(at: time, limit: limit)
@@ -21,7 +22,7 @@ extension Entry {
         return encodings.union(.oversized)
     }
 
-    private mutating func decodeElements(at time: WallTime, limit: Int) -> GrepEncodings {
+    private mutating func decodeElements(at time: GrepvineTime, limit: Int) -> GrepEncodings {
         let collection = DecodedElements(value, of: contentType, at: time)
         let isHash = contentType == .hash
         var (encodings, line, produced) = (GrepEncodings(), 0, 0)

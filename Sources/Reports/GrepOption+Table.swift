@@ -26,7 +26,7 @@ extension GrepOption {
             + " otherwise all databases.")
     package static let contentType = GrepOption(
         "type", flag: "content-type", .selection,
-        choice(["bytes": ContentType.bytes, "text": .text, "json": .json]) {
+        choice(["bytes": GrepvineContentType.bytes, "text": .text, "json": .json]) {
             $0.filter.contentType = $1
         },
         "Search only documents of this content type.")
@@ -185,8 +185,8 @@ extension GrepOption {
     @Sendable private static func addGlob(
         _ query: inout GrepQuery, _ glob: String
     ) throws(GrepOptionError) {
-        guard query.filter.globs.count < DocumentFilter.maxGlobs else {
-            throw GrepOptionError("too many globs, the limit is \(DocumentFilter.maxGlobs)")
+        guard query.filter.globs.count < GrepFilter.maxGlobs else {
+            throw GrepOptionError("too many globs, the limit is \(GrepFilter.maxGlobs)")
         }
         query.filter.globs.append(glob)
     }
@@ -255,10 +255,10 @@ extension GrepOption {
     }
 
     private static func bound(
-        _ set: @escaping @Sendable (inout GrepQuery, (Duration?, WallTime?)) -> Void
+        _ set: @escaping @Sendable (inout GrepQuery, (Duration?, GrepvineTime?)) -> Void
     ) -> Kind {
-        @Sendable func parse(_ text: String) -> (Duration?, WallTime?)? {
-            let (age, time) = (DurationFormat.parse(text), WallTime(rfc3339: text))
+        @Sendable func parse(_ text: String) -> (Duration?, GrepvineTime?)? {
+            let (age, time) = (DurationFormat.parse(text), GrepvineTime(rfc3339: text))
             return age == nil && time == nil ? nil : (age, time)
         }
         return parsed(.time, times, parse, set)

@@ -13,7 +13,7 @@ package final class GrepOption: Sendable {
         /// HTTP.
         case keyVersion(@Sendable (inout GrepQuery, GrepQuery.KeyVersion) -> Void)
         case text(
-            Syntax, maxLength: Int = DocumentFilter.maxTextLength,
+            Syntax, maxLength: Int = GrepFilter.maxTextLength,
             @Sendable (inout GrepQuery, String) throws(GrepOptionError) -> Void)
     }
 

@@ -46,7 +46,7 @@ package struct GrepRequestBuilder {
             }
             set(&self, number)
         case .bytes(let set):
-            set(&query, try Self.bytes(value ?? [], option.name, maxLength: Key.maxLength))
+            set(&query, try Self.bytes(value ?? [], option.name, maxLength: GrepvineKey.maxLength))
         case .keyVersion(let set):
             guard let seen = GrepQuery.KeyVersion(value ?? []) else {
                 throw GrepOptionError(
@@ -117,7 +117,7 @@ package struct GrepRequestBuilder {
     /// Returns the stored form of a name or prefix in the query's database.
     package func stored(_ name: [UInt8]) throws(GrepOptionError) -> [UInt8] {
         let prefix = DatabaseKeyPrefix.prefix(query.database ?? 0)
-        let limit = Key.maxLength - prefix.count
+        let limit = GrepvineKey.maxLength - prefix.count
         return prefix + (try Self.bytes(name, "key or prefix", maxLength: limit))
     }
 

@@ -6,7 +6,7 @@ extension Job {
     /// Writes the members of the job's object.
     ///
     /// - Parameter now: The time of the report, at which a lease may have ended.
-    package func writeMembers(to json: inout JSONWriter, at now: WallTime) {
+    package func writeMembers(to json: inout JSONWriter, at now: GrepvineTime) {
         json.member("id", id)
         json.member("kind", specification.kind)
         json.member("subject", subject)

@@ -8,7 +8,7 @@ package struct TopologyFormatter {
         package let reported: TopologyReport.MemberState
         let id: NodeID
         package let state: String
-        package let address: Address
+        package let address: GrepvineAddress
         package let zone: String
         package let council: Bool
         package let weight: Int

@@ -6,12 +6,12 @@ import GrepvineStorage
 /// searched when its hit is built.
 struct CollectionCandidates {
     /// The keys of the collections that have a chunk in `chunks`.
-    private var collectionKeys: Set<Key> = []
+    private var collectionKeys: Set<GrepvineKey> = []
     /// The keys of the chunks that may match, including chunks that no root names.
-    private(set) var chunks: Set<Key> = []
+    private(set) var chunks: Set<GrepvineKey> = []
 
     mutating func add(chunk record: RecordView) {
-        let key = Key(Array(record.key))
+        let key = GrepvineKey(Array(record.key))
         guard let owner = InternalKey.parseChunk(key.bytes) else { return }
         chunks.insert(key)
         collectionKeys.insert(owner.collection)

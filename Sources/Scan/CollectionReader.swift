@@ -12,13 +12,13 @@ struct CollectionReader {
         /// The byte offset of the first line.
         let offset: Int
         /// The key of the chunk that holds the lines, or nil if the collection's own record does.
-        let chunk: Key?
+        let chunk: GrepvineKey?
     }
 
-    let key: Key
-    let version: Version
+    let key: GrepvineKey
+    let version: GrepvineVersion
     /// The unchunked type of the collection.
-    let type: ContentType
+    let type: GrepvineContentType
     private(set) var parts: [Part] = []
     /// The total size of the chunks read so far.
     private(set) var chunkBytes = 0
@@ -26,7 +26,7 @@ struct CollectionReader {
 
     /// Returns nil if the record is corrupt or an invalid root.
     init?(_ record: RecordView, _ locator: inout RecordLocator) {
-        (key, version) = (Key(Array(record.key)), record.version)
+        (key, version) = (GrepvineKey(Array(record.key)), record.version)
         type = record.contentType.unchunked
         guard let original = locator.original(of: record) else { return nil }
         let bytes = Array(original.value)

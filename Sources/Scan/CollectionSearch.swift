@@ -16,7 +16,7 @@ struct CollectionSearch {
 
     private(set) var reader: CollectionReader
     private let query: GrepQuery
-    private let time: WallTime
+    private let time: GrepvineTime
     /// The pagination position, if earlier pages returned part of this collection.
     private let position: GrepPosition?
     /// The line numbers of the selected elements, ascending. Filled only for `lines` output.
@@ -38,7 +38,7 @@ struct CollectionSearch {
     private static let lineOverhead = 7
 
     init(
-        _ reader: CollectionReader, _ query: GrepQuery, at time: WallTime,
+        _ reader: CollectionReader, _ query: GrepQuery, at time: GrepvineTime,
         after position: GrepPosition? = nil
     ) {
         self.reader = reader
@@ -53,7 +53,7 @@ struct CollectionSearch {
     /// - Parameter count: Receives each selected document, if the query counts by a JSON path.
     /// - Parameter candidates: The keys of the only chunks that may match, or nil to search all.
     mutating func run(
-        _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<Key>?,
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<GrepvineKey>?,
         into hits: inout HitList,
         count: ([UInt8]?) -> Void = { _ in }
     ) -> Bool {

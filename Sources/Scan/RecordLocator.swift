@@ -12,7 +12,7 @@ struct RecordLocator {
     private let dictionaries: [ValueDictionary]
     private var indexes: [(segment: Int, view: TrigramIndexView)] = []
     /// The roots and chunks in the bytes that no index covers.
-    private var unindexed: [Key: Location] = [:]
+    private var unindexed: [GrepvineKey: Location] = [:]
     private var isPrepared = false
     /// Shared by the copies of a forked search, which take turns on one thread.
     let decompressor = RecordDecompressor()
@@ -29,7 +29,7 @@ struct RecordLocator {
     }
 
     /// Creates a locator that finds only the given chunks, and reads no headers to do so.
-    init(_ snapshot: [SegmentSnapshot], chunks: [Key: RecordLocation]) {
+    init(_ snapshot: [SegmentSnapshot], chunks: [GrepvineKey: RecordLocation]) {
         self.init(snapshot)
         isPrepared = true
         unindexed = chunks.compactMapValues { location in
@@ -41,7 +41,7 @@ struct RecordLocator {
 
     /// Returns the root or chunk with this key, or nil if the snapshot has no intact one. A chunk
     /// is valid until the next use of the locator.
-    mutating func find(_ key: Key) -> RecordView? {
+    mutating func find(_ key: GrepvineKey) -> RecordView? {
         prepare()
         guard let location = unindexed[key] ?? findIndexed(key) else { return nil }
         let segment = snapshot[location.segment]
@@ -73,7 +73,7 @@ struct RecordLocator {
         !record.isTombstone && (record.contentType.isChunk || record.contentType.isChunked)
     }
 
-    private mutating func findIndexed(_ key: Key) -> Location? {
+    private mutating func findIndexed(_ key: GrepvineKey) -> Location? {
         for step in indexes.indices {
             let position = (lastIndex + step) % indexes.count
             let (number, index) = indexes[position]
@@ -105,7 +105,7 @@ struct RecordLocator {
                 let record = segment.record(at: offset)
                 if record.isCorruptSentinel { corruptSegment = segment.serial }
                 if Self.isRootOrChunk(record), !segment.isDead(at: offset) {
-                    unindexed[Key(Array(record.key))] = (number, offset)
+                    unindexed[GrepvineKey(Array(record.key))] = (number, offset)
                 }
                 offset += record.size
             }

@@ -6,8 +6,8 @@ import GrepvineStorage
 /// Reads `GrepQuery.timeField` from strings and hashes, and tests it against the query's bounds.
 struct RecordTimeReader {
     private var extractors: [JSONExtractor]
-    private let filter: DocumentFilter
-    private let now: WallTime
+    private let filter: GrepFilter
+    private let now: GrepvineTime
 
     /// Returns nil if the query has no time field.
     init?(_ task: SearchTask) throws(PatternError) {

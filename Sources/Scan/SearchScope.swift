@@ -28,7 +28,7 @@ extension SearchTask {
 final class SearchScope {
     let selector: DocumentSelector
     private let partitions: PartitionSet
-    private let time: WallTime
+    private let time: GrepvineTime
     private let order: GrepQuery.Order
     private let positions: [GrepPosition]
     /// Whether a record's header gives its rank, so that `contains` can test the positions.

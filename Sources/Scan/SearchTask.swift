@@ -23,7 +23,7 @@ package struct SearchTask: Sendable {
     /// The pagination cursor's position. Earlier pages returned all hits up to it.
     package var position: GrepPosition?
     /// The time against which expiry is checked. Expired values do not match.
-    package let time: WallTime
+    package let time: GrepvineTime
     package internal(set) var snapshot: [SegmentSnapshot]
     /// The time after which the search is abandoned.
     package let timeout: Duration
@@ -48,7 +48,7 @@ package struct SearchTask: Sendable {
 
     package init(
         id: UInt64, query: GrepQuery, partitions: PartitionSet, after: GrepPosition? = nil,
-        position: GrepPosition? = nil, time: WallTime, snapshot: [SegmentSnapshot],
+        position: GrepPosition? = nil, time: GrepvineTime, snapshot: [SegmentSnapshot],
         timeout: Duration, maxBytes: Int? = nil, maxBatchDocuments: Int = 256
     ) {
         self.id = id

@@ -16,11 +16,11 @@ final class LuaScriptRun {
     private let transaction: UnsafeMutablePointer<TransactionContext>
     /// Number of elements converted for the reply so far. Shared or cyclic tables could otherwise
     /// make the reply arbitrarily large.
-    @exclusivity(unchecked) private var replyElements = 0
+    private var replyElements = 0
     /// Total length of the reply's strings so far. A reply can refer to one string many times.
-    @exclusivity(unchecked) private var replyBytes = 0
+    private var replyBytes = 0
     /// Whether the script has called `redis.setresp(3)`.
-    @exclusivity(unchecked) private var usesRESP3 = false
+    private var usesRESP3 = false
     /// Whether the script ran to its end without raising an error.
     private(set) var hasReturned = false
 

@@ -166,7 +166,7 @@ package struct HitMerger: Sendable {
         )
     }
 
-    private func version(of source: Int) -> Version {
+    private func version(of source: Int) -> GrepvineVersion {
         sources[source].hits.entries[sources[source].next].version
     }
 }

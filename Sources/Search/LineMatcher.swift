@@ -129,7 +129,7 @@ package struct LineMatcher: Sendable {
     /// - Parameter hasPassedFilter: Whether `hasMatch` or `passesFilter` has accepted the document,
     ///   which then is not parsed again.
     package mutating func search(
-        _ document: RawSpan, key: UnsafeRawBufferPointer, version: Version,
+        _ document: RawSpan, key: UnsafeRawBufferPointer, version: GrepvineVersion,
         after position: GrepPosition?, hasPassedFilter: Bool = false, encodings: GrepEncodings = [],
         into hits: inout HitList
     ) -> Bool {
@@ -150,8 +150,9 @@ package struct LineMatcher: Sendable {
 
     /// Returns the hit of one document, or nil if there is none after `position`.
     package mutating func search(
-        _ document: RawSpan, key: Key, version: Version, after position: GrepPosition? = nil
-    ) -> DocumentHit? {
+        _ document: RawSpan, key: GrepvineKey, version: GrepvineVersion,
+        after position: GrepPosition? = nil
+    ) -> GrepHit? {
         var hits = HitList()
         _ = unsafe key.bytes.withUnsafeBytes {
             unsafe search(document, key: $0, version: version, after: position, into: &hits)
@@ -335,7 +336,7 @@ extension LineMatcher {
     /// - Parameter forms: The value's forms, if they are known.
     package mutating func search(
         value: UnsafeRawBufferPointer, forms: ValueForms? = nil, key: UnsafeRawBufferPointer,
-        version: Version,
+        version: GrepvineVersion,
         after position: GrepPosition?, into hits: inout HitList
     ) -> Bool {
         func search(_ text: UnsafeRawBufferPointer, _ decoded: DecodedText?, passes: Bool?) -> Bool
@@ -612,7 +613,7 @@ extension LineMatcher {
 
     /// The fast path of `search` for the lines of a text that is one line, which the query selects.
     package mutating func appendHit(
-        ofLine text: UnsafeRawBufferPointer, key: UnsafeRawBufferPointer, version: Version,
+        ofLine text: UnsafeRawBufferPointer, key: UnsafeRawBufferPointer, version: GrepvineVersion,
         to hits: inout HitList
     ) {
         let line = unsafe text.part(0..<text.count - (text.last == 10 ? 1 : 0))

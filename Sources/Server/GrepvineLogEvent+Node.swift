@@ -3,7 +3,7 @@ import GrepvineReplication
 
 extension GrepvineLogEvent {
     /// Converts an event of the node's engine for the application's logger.
-    init(_ event: LogEvent, node: String, at time: WallTime) {
+    init(_ event: LogEvent, node: String, at time: GrepvineTime) {
         self.init(
             time: time, level: Level(event.level), source: node, name: event.name,
             fields: event.fields.map { ($0.name, $0.value.plain) })

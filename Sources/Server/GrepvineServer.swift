@@ -43,24 +43,22 @@ public final class GrepvineServer: @unchecked Sendable {
         case shutDown
         case kill
         /// `NodeEffect.rejoin` of the given boot, deferred until its other effects are performed.
-        case rejoin([Address], UInt64)
-        case resolved(NodeID, Address, SocketAddress?)
-        case resolvedGossipHost(Address, SocketAddress?)
-        case resolvedSeed(Address, [Address])
+        case rejoin([GrepvineAddress], UInt64)
+        case resolved(NodeID, GrepvineAddress, SocketAddress?)
+        case resolvedGossipHost(GrepvineAddress, SocketAddress?)
+        case resolvedSeed(GrepvineAddress, [GrepvineAddress])
         case seedsChecked([SeedDiagnosis])
     }
 
-    // Exclusivity checks are off because only the event loop thread uses the node, which is passed
-    // `inout` throughout an iteration.
-    @exclusivity(unchecked) var node: Node
-    @exclusivity(unchecked) var poller: Poller
+    var node: Node
+    var poller: Poller
     var log: LogWriter
     let listeners: Listeners
     let datagrams: DatagramSocket
     let wakeup: Wakeup
     let commands: Mailbox<Command>
     /// Work that the application has posted for the node's thread.
-    let hostRequests: Mailbox<@Sendable (Server) -> Void>
+    let hostRequests: Mailbox<@Sendable (GrepvineServer) -> Void>
     private let searchReports: Mailbox<SearchResultBatch>
     private let searchThread: SearchThread
     private let matchThread: MatchThread
@@ -84,39 +82,39 @@ public final class GrepvineServer: @unchecked Sendable {
     /// The values of `NodeEffect.discard`, until their effects have been released.
     private var discarded: [any Sendable] = []
     /// When the event loop next pauses for `transactionThread`, if that waits.
-    @exclusivity(unchecked) var nextLoan = Instant.start
+    var nextLoan = Instant.start
     /// Until when only peers and quick requests are served, after a long command.
-    @exclusivity(unchecked) private var restEnd = Instant.start
+    private var restEnd = Instant.start
     var eviction = ClientEviction()
     var nextEviction = Instant.start
     /// The subscribers whose socket buffers have been enlarged.
     var enlargedSockets: Set<UInt64> = []
-    @exclusivity(unchecked) var sessions: [UInt64: ServerSession] = [:]
+    var sessions: [UInt64: ServerSession] = [:]
     /// The session that received the last reply, cached because consecutive replies often go to the
     /// same session.
-    @exclusivity(unchecked) var lastRepliedSession: ServerSession?
+    var lastRepliedSession: ServerSession?
     /// Replies to plain GETs and SETs (the fast path), taken from the node for delivery to their
     /// sessions.
-    @exclusivity(unchecked) private var fastPathReplies = FastPathReplies()
-    @exclusivity(unchecked) var links: [NodeID: PeerLink] = [:]
+    private var fastPathReplies = FastPathReplies()
+    var links: [NodeID: PeerLink] = [:]
     /// The peers that have connected to this node recently.
     var peerArrivals: [NodeID: PeerArrival] = [:]
     /// Injects faults into peer traffic; nil without `--enable-chaos`.
-    @exclusivity(unchecked) var faultFilter: FaultFilter?
+    var faultFilter: FaultFilter?
     var gossipHosts = HostCache()
-    @exclusivity(unchecked) var dirtySessions: [ServerSession] = []
+    var dirtySessions: [ServerSession] = []
     /// Whether a session processed more input while output was being flushed.
-    @exclusivity(unchecked) private var hasResumed = false
+    private var hasResumed = false
     /// Number of event loop iterations so far.
-    @exclusivity(unchecked) private var iteration: UInt64 = 0
+    private var iteration: UInt64 = 0
     /// Sessions with remaining work, to be resumed in the next iteration.
-    @exclusivity(unchecked) var runnableSessions: [ServerSession] = []
+    var runnableSessions: [ServerSession] = []
     /// FIFO queue of sessions whose next command waits for the node to have capacity.
-    @exclusivity(unchecked) private var throttledSessions: [ServerSession] = []
+    private var throttledSessions: [ServerSession] = []
     /// Redis sessions that received input in this iteration. `prefetches` lists the keys that their
     /// commands access.
-    @exclusivity(unchecked) var sessionsWithInput: [ServerSession] = []
-    @exclusivity(unchecked) var prefetches: [RecordStore.Prefetch] = []
+    var sessionsWithInput: [ServerSession] = []
+    var prefetches: [RecordStore.Prefetch] = []
     var lastSessionID: UInt64 = 1 << 16
     /// Records Redis clients' commands for MONITOR and SLOWLOG.
     let commandLog = CommandMonitoring()
@@ -131,13 +129,13 @@ public final class GrepvineServer: @unchecked Sendable {
     var closedTraffic: (received: UInt64, sent: UInt64) = (0, 0)
     /// Number of inbound sessions that belong to peers.
     var peerSessionCount = 0
-    @exclusivity(unchecked) var nextPeriodicTasks = Instant.start
+    var nextPeriodicTasks = Instant.start
     /// When to resume accepting connections after running out of file descriptors.
     var acceptResumeTime: Instant?
-    @exclusivity(unchecked) var nextLinkDeadline = Instant.distantFuture
+    var nextLinkDeadline = Instant.distantFuture
     /// The deadline for graceful shutdown; nil until shutdown begins.
-    @exclusivity(unchecked) private(set) var stopDeadline: Instant?
-    @exclusivity(unchecked) var now: MonotonicAndWallTime
+    private(set) var stopDeadline: Instant?
+    var now: MonotonicAndWallTime
     /// The fatal error that stopped the event loop, if any.
     package private(set) var failure: String?
     /// Whether the node has stopped because its disk failed. Any other failure is permanent: the
@@ -150,19 +148,19 @@ public final class GrepvineServer: @unchecked Sendable {
     /// Whether the node stops because it has left the cluster.
     private(set) var hasLeft = false
     /// Whether the node stops without any of the work of a shutdown.
-    @exclusivity(unchecked) private var isKilled = false
+    private var isKilled = false
     var metricsExporter: MetricsExporter?
-    @exclusivity(unchecked) private var nextSpanBatch = Instant.start
+    private var nextSpanBatch = Instant.start
     /// The sessions of the clients in this process, by their `inProcessID`.
-    @exclusivity(unchecked) var inProcessSessions: [UInt64: ServerSession] = [:]
+    var inProcessSessions: [UInt64: ServerSession] = [:]
     let gate = NodeGate()
     /// When the event loop's next timer is due, while the gate is open.
-    @exclusivity(unchecked) var lentUntil = Instant.start
-    @exclusivity(unchecked) var lentReads = LentReadTimer()
+    var lentUntil = Instant.start
+    var lentReads = LentReadTimer()
 
     /// Binds the ports, loads the data directory and creates the node. Nothing is sent until the
     /// event loop runs.
-    package init(_ configuration: ServerConfiguration, log: LogWriter) throws {
+    package init(_ configuration: GrepvineServerConfiguration, log: LogWriter) throws {
         try configuration.checkNames()
         certificates = try configuration.loadCertificates()
         now = SystemClock.now()
@@ -172,7 +170,7 @@ public final class GrepvineServer: @unchecked Sendable {
         (listeners, datagrams) = try Listeners.bind(configuration)
         self.datagrams = datagrams
         let host = configuration.advertisedHost ?? configuration.listenHost
-        address = Address(host: host, port: datagrams.local.port)
+        address = GrepvineAddress(host: host, port: datagrams.local.port)
         respPort = listeners.resp?.local.port ?? 0
         httpPort = listeners.http?.local.port ?? 0
         wakeup = try Wakeup()
@@ -198,7 +196,7 @@ public final class GrepvineServer: @unchecked Sendable {
         keyringFile = configuration.dataDirectory.map {
             KeyringFile(directory: $0, fsync: configuration.fsync)
         }
-        let keys = try Server.loadKeyVault(configuration, keyringFile)
+        let keys = try GrepvineServer.loadKeyVault(configuration, keyringFile)
         vault = keys?.vault
         var configuration = configuration
         configuration.node.keyring = vault?.ring
@@ -211,7 +209,7 @@ public final class GrepvineServer: @unchecked Sendable {
         if configuration.isOwnSeed { configuration.node.seeds.append(address) }
         configuration.node.respPort = respPort
         configuration.node.httpPort = httpPort
-        let loadState = try Server.loadState(
+        let loadState = try GrepvineServer.loadState(
             from: stateFile?.directory, configuration.node, now: now)
         let joinIDFile = try JoinIDFile(configuration)
         configuration.node.staysOut = joinIDFile?.hasLeft(loadState) ?? false
@@ -249,9 +247,9 @@ public final class GrepvineServer: @unchecked Sendable {
             seed: NodeID.random().high, now: SystemClock.now(), segmentLog: writeAheadLog,
             persisted: persisted)
         node.context.slice.clock = SystemClock.coarseTime
-        try disk?.open(&node, now: now.instant)
+        try disk?.open(node, now: now.instant)
         startTracing()
-        faultFilter = Server.makeFaultFilter(configuration.node)
+        faultFilter = GrepvineServer.makeFaultFilter(configuration.node)
         try registerSockets()
         if let keys { logKeyring(keys.vault.ring, isFromFile: keys.isFromFile) }
         warnAboutIdentity(isPersistedMember: loadState.topology != nil)
@@ -327,7 +325,7 @@ public final class GrepvineServer: @unchecked Sendable {
         stopDeadline = now.instant + .seconds(2)
         watchListeners([])
         for session in sessions.values {
-            session.drain(node: &node)
+            session.drain(node: node)
             if session.hasInterruptedFeed { markDirty(session) }
         }
         node.handle(.leaving, at: now)
@@ -379,7 +377,7 @@ public final class GrepvineServer: @unchecked Sendable {
         handleColdReadsDone()
         for result in credentialThread.takeReports() { node.handle(.credentials(result), at: now) }
         for (response, id) in decodeThread.takeReports() {
-            node.context.effects.append(.reply(response, id))
+            node.context.perform(.reply(response, id))
         }
         serveHostRequests()
     }
@@ -408,7 +406,7 @@ public final class GrepvineServer: @unchecked Sendable {
         (sessions, inProcessSessions) = ([:], [:])
         listeners.close()
         datagrams.close()
-        withDisk { $0.close(isKilled: isKilled, &node, now: now.instant) }
+        withDisk { $0.close(isKilled: isKilled, node, now: now.instant) }
         stopTracing()
         logEvent(.info, "stopped")
         exportMetrics()
@@ -446,7 +444,7 @@ public final class GrepvineServer: @unchecked Sendable {
 }
 
 /// Round-robin scheduling of sessions whose input cannot be processed in one loop iteration.
-extension Server {
+extension GrepvineServer {
     /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting
     /// output.
     private func runIteration() {
@@ -479,7 +477,7 @@ extension Server {
             advanceDeparture()
             publishStatus()
         }
-        withDisk { $0.maintain(&node, now: now.instant) }
+        withDisk { $0.maintain(node, now: now.instant) }
         if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
         if nextLinkDeadline <= now.instant { connectLinks() }
         drainEffects()
@@ -553,7 +551,7 @@ extension Server {
             session.isQueued = false
             guard session.connection.descriptor >= 0 else { continue }
             let remaining = node.context.slice.remaining
-            session.receive(node: &node)
+            session.receive(node: node)
             session.turn.length = min(max(0, remaining - node.context.slice.remaining), 1 << 32)
             trackPartialInput(session)
             if session.isThrottled { throttle(session) }
@@ -570,13 +568,13 @@ extension Server {
         session.lastResumedIteration = iteration
         // The commands may queue frames for peers, which need another pass of `drainEffects`.
         hasResumed = true
-        session.receive(node: &node)
+        session.receive(node: node)
         trackPartialInput(session)
     }
 }
 
 /// Asynchronous reads of cold values, which have been spilled to disk.
-extension Server {
+extension GrepvineServer {
     /// Asks a worker thread to page in values that were spilled to disk, and resumes the session
     /// when they are in memory.
     func read(_ values: [ColdValueLocation], for session: ServerSession) {
@@ -596,7 +594,7 @@ extension Server {
 }
 
 /// Lingering close, which ensures that a client receives its last reply.
-extension Server {
+extension GrepvineServer {
     /// How long to wait for a client to close its end after the server has shut down sending.
     private static let lingerTimeout = Duration.seconds(2)
 
@@ -634,7 +632,7 @@ extension Server {
 
 /// Executes the effects of the node's state machine: the actions, such as sending a reply, that it
 /// asks the server to perform.
-extension Server {
+extension GrepvineServer {
     /// Executes all pending effects in order, then sends the resulting frames, replies and
     /// datagrams in batched system calls.
     func drainEffects() {
@@ -643,7 +641,7 @@ extension Server {
             performEffects()
             sendFrames()
             flushDirtySessions()
-            if dirtySessions.isEmpty { withDisk { $0.beginGroupCommit(&node, now: now.instant) } }
+            if dirtySessions.isEmpty { withDisk { $0.beginGroupCommit(node, now: now.instant) } }
         } while !node.context.isDrained || !dirtySessions.isEmpty || hasResumed
         datagrams.flush()
         if node.context.metrics.ingest.hasFinishedBatches {
@@ -687,7 +685,7 @@ extension Server {
             guard let session = sessions[fastPathReplies.replies[run.lowerBound].session] else {
                 continue
             }
-            session.deliver(run, of: fastPathReplies, node: &node)
+            session.deliver(run, of: fastPathReplies, node: node)
             markDirty(session)
         }
         fastPathReplies.removeAll()
@@ -702,7 +700,7 @@ extension Server {
         case .reply(let response, let id): reply(response, id)
         case .keys(let page, let id):
             guard let session = sessions[id.session] else { return }
-            session.deliver(page, id.number, node: &node)
+            session.deliver(page, id.number, node: node)
             markDirty(session)
         case .message(let message, let client):
             guard let session = sessions[client] else { return }
@@ -722,7 +720,7 @@ extension Server {
             markDirty(session)
         case .listKeys(let selection, let id):
             guard let session = sessions[id.session] else { return }
-            session.find(selection, for: id.number, node: &node)
+            session.find(selection, for: id.number, node: node)
             markDirty(session)
         case .listClients(let filter, let id): listClients(filter, to: id)
         case .disconnect(let filter, let id): disconnect(filter, for: id)
@@ -746,7 +744,7 @@ extension Server {
         case .execute(let task): execute(task)
         case .cancelExecution: transactionThread.cancel()
         case .discard(let value): discarded.append(value)
-        case .persist(let state): withDisk { $0.persist(state, &node, now: now.instant) }
+        case .persist(let state): withDisk { $0.persist(state, node, now: now.instant) }
         case .log(let event): log.write(event, at: now.wall)
         case .resolve(let name): resolveSeed(name)
         case .diagnoseSeeds(let seeds): checkSeeds(seeds)
@@ -760,6 +758,7 @@ extension Server {
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
         case .rejoin(let addresses): _ = commands.post(.rejoin(addresses, node.context.bootEpoch))
+        case .restart(let state): node = node.restarting(as: state)
         case .shutDown:
             hasLeft = true
             beginShutdown()
@@ -798,7 +797,7 @@ extension Server {
             if id.session == Self.departureSession { handleDepartureReply(response) }
             return
         }
-        session.deliver(response, id.number, node: &node)
+        session.deliver(response, id.number, node: node)
         markDirty(session)
     }
 
@@ -808,7 +807,7 @@ extension Server {
         let lines = matchingClients(filter).compactMap {
             $0.summary(subscriptions, now: now.instant)
         }
-        session.deliver(lines.joined(), id.number, node: &node)
+        session.deliver(lines.joined(), id.number, node: node)
         markDirty(session)
     }
 
@@ -825,16 +824,16 @@ extension Server {
     private func disconnect(_ filter: ClientFilter, for id: RequestID) {
         guard let requester = sessions[id.session] else { return }
         let clients = matchingClients(filter)
-        requester.deliver(.atomic(.count(clients.count), .zero), id.number, node: &node)
+        requester.deliver(.atomic(.count(clients.count), .zero), id.number, node: node)
         markDirty(requester)
         for session in clients {
-            session.kill(node: &node)
+            session.kill(node: node)
             markDirty(session)
         }
     }
 
     /// Resolves a seed's host name on a separate thread, because a DNS lookup can take seconds.
-    private func resolveSeed(_ name: Address) {
+    private func resolveSeed(_ name: GrepvineAddress) {
         let commands = commands
         // If no thread can be created, the next periodic lookup tries again.
         _ = WorkerThread.detach("resolve") {
@@ -843,7 +842,7 @@ extension Server {
         }
     }
 
-    private func checkSeeds(_ seeds: [Address]) {
+    private func checkSeeds(_ seeds: [GrepvineAddress]) {
         let commands = commands
         let check = SeedConnectivityCheck(
             cluster: configuration.node.cluster, node: node.id, certificates: certificates)
@@ -890,7 +889,7 @@ extension Server {
 }
 
 /// Connects the event loop to the data directory.
-extension Server {
+extension GrepvineServer {
     /// Loads or creates the node's identity, with a boot epoch (the number of this run) above all
     /// previous ones. The persisted ID is used only if the node has joined a cluster; otherwise the
     /// ID is derived from the cluster and node names.
@@ -953,7 +952,7 @@ extension Server {
 }
 
 /// Hands the node's finished spans to the configuration's `spanSink`.
-extension Server {
+extension GrepvineServer {
     /// The number of spans that are handed over without waiting for `spanInterval`.
     private static let spanBatchSize = 256
     /// The time between batches. The node's periodic work wakes the event loop that often.
@@ -1000,7 +999,7 @@ package struct EventLoopReport: Hashable, Sendable {
 }
 
 /// Startup warnings about likely configuration mistakes.
-extension Server {
+extension GrepvineServer {
     /// Warns if the node's name differs from its persisted one. For a node with seeds, also warns
     /// about a name derived from the host name and about an unreachable address.
     private func warnAboutIdentity(isPersistedMember: Bool) {
@@ -1050,7 +1049,7 @@ extension Server {
     }
 }
 
-extension Address {
+extension GrepvineAddress {
     /// Whether the address is reachable only from the local machine.
     package var isLoopback: Bool {
         host == "localhost" || host == "::1"

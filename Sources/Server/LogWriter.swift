@@ -51,7 +51,7 @@ package struct LogWriter: Sendable {
         logger?.isEnabled(GrepvineLogEvent.Level(level)) ?? (level >= minimum)
     }
 
-    package mutating func write(_ event: LogEvent, at time: WallTime) {
+    package mutating func write(_ event: LogEvent, at time: GrepvineTime) {
         guard isEnabled(event.level) else { return }
         if let logger { return logger.log(GrepvineLogEvent(event, node: node, at: time)) }
         guard isWritable else {
@@ -73,7 +73,7 @@ package struct LogWriter: Sendable {
         return poll(&entry, 1, 0) == 1 && entry.revents == Int16(POLLOUT)
     }
 
-    private func emit(_ event: LogEvent, at time: WallTime) {
+    private func emit(_ event: LogEvent, at time: GrepvineTime) {
         var line =
             switch format {
             case .text: LogLineFormatter.text(event, node: node, at: time)

@@ -4,7 +4,7 @@ import GrepvineReplication
 import GrepvineTransport
 
 /// The checks that precede the start of a node. They read files and change nothing.
-extension ServerConfiguration {
+extension GrepvineServerConfiguration {
     /// Throws the error that would keep the node from starting, as far as that can be known without
     /// binding a port or locking the data directory. Another node may be using both.
     ///
@@ -13,15 +13,15 @@ extension ServerConfiguration {
     package func checkStartup() throws {
         try checkNames()
         _ = try loadCertificates()
-        _ = try Resolver.resolve(Address(host: listenHost, port: port))
+        _ = try Resolver.resolve(GrepvineAddress(host: listenHost, port: port))
         if let dataDirectory { try checkDataDirectory(dataDirectory) }
         _ = try gossipKeyring()
     }
 
-    func checkNames() throws(Failure) {
+    func checkNames() throws(GrepvineFailure) {
         for name in [node.name, node.cluster]
         where name.utf8.count > GossipLimit.maxMemberNameLength {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest,
                 "the name \(name) is \(name.utf8.count) bytes, the limit is"
                     + " \(GossipLimit.maxMemberNameLength)")
@@ -54,7 +54,7 @@ extension ServerConfiguration {
     private func checkDataDirectory(_ directory: String) throws(DataDirectoryError) {
         guard try DurableFile.checkDirectory(directory) else { return }
         try DurableFile.checkAccess("\(directory)/lock", isWritten: true)
-        let state = try Server.loadState(from: directory, node, now: SystemClock.now())
+        let state = try GrepvineServer.loadState(from: directory, node, now: SystemClock.now())
         try WriteAheadLog.check(directory: directory, owner: state.id)
     }
 }

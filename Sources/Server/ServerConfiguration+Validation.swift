@@ -4,7 +4,7 @@ import GrepvineReplication
 package import GrepvineTransport
 
 /// The defaults and rules that `grepvine serve` and an embedded node share.
-extension ServerConfiguration {
+extension GrepvineServerConfiguration {
     package static let expectedNodesRange = 1...1000
     package static let memoryRange = (16 << 20)...(1 << 46)
     package static let clientMemoryRange = (32 << 20)...(1 << 46)
@@ -57,7 +57,7 @@ extension ServerConfiguration {
     }
 
     /// Checks the constraints that involve more than one setting.
-    package func validateCombinations() throws(Failure) {
+    package func validateCombinations() throws(GrepvineFailure) {
         let ports = [
             (term("--port", "port"), port), (term("--resp-port", "respPort"), respPort ?? 0),
             (term("--http-port", "httpPort"), httpPort ?? 0),
@@ -90,11 +90,11 @@ extension ServerConfiguration {
     }
 
     /// Checks single settings. The command line has done so while parsing them.
-    private func validateValues() throws(Failure) {
+    private func validateValues() throws(GrepvineFailure) {
         let hosts =
             [("listenHost", listenHost), ("advertisedHost", advertisedHost)]
             + [("node.clientHost", node.clientHost)] + node.seeds.map { ("a seed's host", $0.host) }
-        for case (let name, let host?) in hosts where !Address.isValid(host: host) {
+        for case (let name, let host?) in hosts where !GrepvineAddress.isValid(host: host) {
             throw invalid("\(name) is \"\(host)\", expected a host name or an IP address")
         }
         if let seed = node.seeds.first(where: { $0.port == 0 }) {
@@ -129,7 +129,7 @@ extension ServerConfiguration {
         try check("clientTimeout", clientTimeout, Self.clientTimeoutRange)
     }
 
-    private func validateRepair() throws(Failure) {
+    private func validateRepair() throws(GrepvineFailure) {
         try check("node.hints.memory", node.hints.memory, Self.hintMemoryRange)
         try check("node.hints.memoryPerNode", node.hints.memoryPerNode, Self.hintMemoryRange)
         try check("node.hints.maxAge", node.hints.maxAge, Self.hintAgeRange)
@@ -140,7 +140,7 @@ extension ServerConfiguration {
     }
 
     /// Checks the settings that only have to be positive.
-    private func validateTuning() throws(Failure) {
+    private func validateTuning() throws(GrepvineFailure) {
         let (limits, timeouts) = (node.limits, node.timeouts)
         let amounts: KeyValuePairs<String, Int?> = [
             "limits.maxPendingOperations": limits.maxPendingOperations,
@@ -169,7 +169,7 @@ extension ServerConfiguration {
     }
 
     private func check<Value>(_ name: String, _ value: Value?, _ range: ClosedRange<Value>)
-        throws(Failure)
+        throws(GrepvineFailure)
     {
         guard let value, !range.contains(value) else { return }
         let text = (value as? Duration)?.clamped.description ?? "\(value)"
@@ -177,7 +177,9 @@ extension ServerConfiguration {
             "\(name) is \(text), it must be between \(range.lowerBound) and \(range.upperBound)")
     }
 
-    private func invalid(_ reason: String) -> Failure { Failure(.badConfiguration, reason) }
+    private func invalid(_ reason: String) -> GrepvineFailure {
+        GrepvineFailure(.badConfiguration, reason)
+    }
 
     private mutating func readTLSDirectory() throws {
         if let tlsDirectory {
@@ -187,7 +189,7 @@ extension ServerConfiguration {
                 guard let bytes = try DurableFile.read(path, atMost: 64 << 10) else {
                     throw invalid("\(path): no such file")
                 }
-                gossipKeys = try SecretKey.keys(inFile: bytes, named: path)
+                gossipKeys = try GrepvineSecretKey.keys(inFile: bytes, named: path)
                 guard !gossipKeys.isEmpty else { throw invalid("\(path): found no key") }
                 // Gossip takes the same steps as TLS when a running cluster turns both on.
                 gossipEncryption =
@@ -206,18 +208,18 @@ extension ServerConfiguration {
     }
 }
 
-extension SecretKey {
+extension GrepvineSecretKey {
     /// Parses a file with one key per line. Blank lines and lines that begin with `#` are ignored.
-    package static func keys(inFile bytes: [UInt8], named path: String) throws(Failure)
-        -> [SecretKey]
+    package static func keys(inFile bytes: [UInt8], named path: String) throws(GrepvineFailure)
+        -> [GrepvineSecretKey]
     {
-        var keys: [SecretKey] = []
+        var keys: [GrepvineSecretKey] = []
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         for (index, line) in lines.enumerated() {
             let words = String(decoding: line, as: UTF8.self).split(whereSeparator: \.isWhitespace)
             guard let word = words.first, !word.hasPrefix("#") else { continue }
-            guard words.count == 1, let key = SecretKey(text: word) else {
-                throw Failure(
+            guard words.count == 1, let key = GrepvineSecretKey(text: word) else {
+                throw GrepvineFailure(
                     .badConfiguration,
                     "\(path): line \(index + 1): invalid key; expected 32 bytes in base64"
                         + " or hexadecimal")

@@ -23,30 +23,30 @@ package final class ChangeJournal {
         fileprivate let slot: UnsafeMutablePointer<Slot>
 
         package var kind: Kind { slot.pointee.kind }
-        package var version: Version { slot.pointee.version }
+        package var version: GrepvineVersion { slot.pointee.version }
         package var hash: KeyHash { slot.pointee.hash }
-        package var contentType: ContentType { slot.pointee.contentType }
+        package var contentType: GrepvineContentType { slot.pointee.contentType }
         /// Whether the journal's `prefilter` rejected the value when the entry was appended.
         package var isRuledOut: Bool { slot.pointee.isRuledOut }
         /// The journal's `now` when the entry was appended.
-        package var time: WallTime { slot.pointee.time }
+        package var time: GrepvineTime { slot.pointee.time }
 
-        package var expiry: WallTime? {
+        package var expiry: GrepvineTime? {
             slot.pointee.expiry.milliseconds == 0 ? nil : slot.pointee.expiry
         }
     }
 
     fileprivate struct Slot {
-        let version: Version
+        let version: GrepvineVersion
         let hash: KeyHash
-        let expiry: WallTime
-        let time: WallTime
+        let expiry: GrepvineTime
+        let time: GrepvineTime
         let keyStart: UInt32
         /// The distance back to the next entry in the index's bucket; 0 at the end of the chain.
         var link: UInt32 = 0
         let keyLength: UInt16
         let kind: Kind
-        let contentType: ContentType
+        let contentType: GrepvineContentType
         let isRuledOut: Bool
     }
 
@@ -59,43 +59,42 @@ package final class ChangeJournal {
     /// The highest memory limit. The distance between any two entries then fits into a link.
     private static let maxMemoryLimit = 4 << 30
 
-    // One thread uses a journal, so these properties skip Swift's run-time exclusivity checks.
     /// The time that new entries get.
-    @exclusivity(unchecked) package var now: WallTime
+    package var now: GrepvineTime
     /// Set during a bulk copy, whose records are not journaled. Expiries are journaled even then.
-    @exclusivity(unchecked) package var isPaused = false
+    package var isPaused = false
     /// Returns false for a key and a string that no followed grep can match. It runs during the
     /// write, while the value is in the CPU's cache, and only for values of up to 2 KiB.
-    @exclusivity(unchecked) package var prefilter:
+    package var prefilter:
         ((_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool)?
     /// The offset of the next entry.
-    @exclusivity(unchecked) package private(set) var head: UInt64 = 0
+    package private(set) var head: UInt64 = 0
     /// The offset of the oldest entry.
-    @exclusivity(unchecked) package private(set) var oldest: UInt64 = 0
+    package private(set) var oldest: UInt64 = 0
     /// The time of the journal's creation, or of the last entry that was trimmed.
-    package private(set) var oldestTime: WallTime
+    package private(set) var oldestTime: GrepvineTime
     /// The version of the highest flush, which may have been trimmed.
-    package private(set) var flushedUpTo = Version.zero
+    package private(set) var flushedUpTo = GrepvineVersion.zero
 
-    @exclusivity(unchecked) private var blocks: [Block] = []
+    private var blocks: [Block] = []
     /// The index of the block that was read last.
-    @exclusivity(unchecked) private var lastRead = 0
+    private var lastRead = 0
     /// The last block, and the range of it that lies between its slots and its keys.
-    @exclusivity(unchecked) private var tail = UnsafeMutableRawBufferPointer(start: nil, count: 0)
-    @exclusivity(unchecked) private var free = (start: 0, end: 0)
+    private var tail = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    private var free = (start: 0, end: 0)
     private var blockBytes = 0
     private let blockSize: Int
     private let maxBlockBytes: Int
 
     /// The index by key: for each bucket, the offset of its latest entry plus one. It is built on
     /// demand, and needs no update when entries are trimmed.
-    @exclusivity(unchecked) private var buckets: [UInt64] = []
+    private var buckets: [UInt64] = []
     private let bucketCount: Int
     /// The offset of the first entry that is not in the index.
     private var indexed: UInt64 = 0
 
     /// - Parameter memoryLimit: The limit of `bytes`. Only an entry that is larger exceeds it.
-    package init(memoryLimit: Int, now: WallTime) {
+    package init(memoryLimit: Int, now: GrepvineTime) {
         let limit = min(max(256, memoryLimit), Self.maxMemoryLimit)
         (self.now, oldestTime) = (now, now)
         bucketCount = 1 << (Int.bitWidth - 1 - (limit / 128).leadingZeroBitCount)
@@ -111,7 +110,7 @@ package final class ChangeJournal {
 
     /// Whether a change of a record belongs in the journal.
     @inline(__always)
-    func records(_ key: UnsafeRawBufferPointer, _ contentType: ContentType) -> Bool {
+    func records(_ key: UnsafeRawBufferPointer, _ contentType: GrepvineContentType) -> Bool {
         !contentType.isHidden && !InternalKey.contains(key)
     }
 
@@ -124,8 +123,9 @@ package final class ChangeJournal {
     }
 
     package func append(
-        _ kind: Kind, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ version: Version,
-        contentType: ContentType = .bytes, expiry: WallTime? = nil, isRuledOut: Bool = false
+        _ kind: Kind, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ version: GrepvineVersion,
+        contentType: GrepvineContentType = .bytes, expiry: GrepvineTime? = nil,
+        isRuledOut: Bool = false
     ) {
         let size = MemoryLayout<Slot>.stride + key.count
         if free.end - free.start < size { addBlock(fitting: size) }
@@ -134,7 +134,8 @@ package final class ChangeJournal {
         UnsafeMutableRawBufferPointer(start: base + free.end, count: key.count)
             .copyMemory(from: key)
         let slot = Slot(
-            version: version, hash: hash, expiry: expiry ?? WallTime(milliseconds: 0), time: now,
+            version: version, hash: hash, expiry: expiry ?? GrepvineTime(milliseconds: 0),
+            time: now,
             keyStart: UInt32(free.end), keyLength: UInt16(key.count), kind: kind,
             contentType: contentType, isRuledOut: isRuledOut)
         (base + free.start).initializeMemory(as: Slot.self, to: slot)
@@ -142,7 +143,7 @@ package final class ChangeJournal {
         head += 1
     }
 
-    package func appendFlush(upTo version: Version) {
+    package func appendFlush(upTo version: GrepvineVersion) {
         flushedUpTo = max(flushedUpTo, version)
         append(.flush, UnsafeRawBufferPointer(start: nil, count: 0), KeyHash(bits: 0), version)
     }

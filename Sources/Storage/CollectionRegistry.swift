@@ -8,28 +8,28 @@ package struct CollectionRegistry {
     /// A counter that advances when a root is written or one of its chunks is removed.
     package private(set) var lastChange: UInt64 = 0
     /// The keys of the chunked collections, each with the counter's value at its latest change.
-    private var roots: [Key: UInt64] = [:]
+    private var roots: [GrepvineKey: UInt64] = [:]
 
-    package func hasRoot(_ key: Key) -> Bool { roots[key] != nil }
+    package func hasRoot(_ key: GrepvineKey) -> Bool { roots[key] != nil }
 
     /// Returns the keys of the chunked collections that changed after `change`, in no order.
-    package func roots(changedAfter change: UInt64) -> [Key] {
+    package func roots(changedAfter change: UInt64) -> [GrepvineKey] {
         change < lastChange ? roots.compactMap { $0.value > change ? $0.key : nil } : []
     }
 
-    mutating func add(_ key: UnsafeRawBufferPointer, _ type: ContentType) {
+    mutating func add(_ key: UnsafeRawBufferPointer, _ type: GrepvineContentType) {
         count += 1
         guard type.isChunked else { return }
         lastChange += 1
-        roots[Key(Array(key))] = lastChange
+        roots[GrepvineKey(Array(key))] = lastChange
     }
 
-    mutating func remove(_ key: UnsafeRawBufferPointer, _ type: ContentType) {
+    mutating func remove(_ key: UnsafeRawBufferPointer, _ type: GrepvineContentType) {
         count -= 1
-        if type.isChunked { roots[Key(Array(key))] = nil }
+        if type.isChunked { roots[GrepvineKey(Array(key))] = nil }
     }
 
-    mutating func removeChunk(of collection: Key) {
+    mutating func removeChunk(of collection: GrepvineKey) {
         guard let index = roots.index(forKey: collection) else { return }
         lastChange += 1
         roots.values[index] = lastChange

@@ -4,7 +4,7 @@ package import GrepvineDistCore
 package struct KeyChange {
     package enum Kind: Equatable, Sendable {
         /// The key was written with a value of this type.
-        case written(ContentType)
+        case written(GrepvineContentType)
         case deleted, expired
         /// The value was removed without a tombstone: by eviction or FLUSHALL, with its partition,
         /// or because it was corrupt.
@@ -13,10 +13,10 @@ package struct KeyChange {
         case absentKeyDeleted
     }
 
-    package let key: Key
+    package let key: GrepvineKey
     package let partition: Partition
     /// The version of the new record, or of the value that has expired or was removed.
-    package let version: Version
+    package let version: GrepvineVersion
     package let kind: Kind
     /// Whether anti-entropy or recovery copied the record from another owner.
     package let isCopy: Bool
@@ -157,7 +157,8 @@ package struct KeyChangeBuffer {
     }
 
     private mutating func append(
-        _ kind: KeyChange.Kind, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ version: Version,
+        _ kind: KeyChange.Kind, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        _ version: GrepvineVersion,
         isCopy: Bool
     ) {
         let needed: Filter =
@@ -175,7 +176,8 @@ package struct KeyChangeBuffer {
         batch.keyBytes += key.count
         batch.changes.append(
             KeyChange(
-                key: Key(Array(key)), partition: hash.partition, version: version, kind: kind,
+                key: GrepvineKey(Array(key)), partition: hash.partition, version: version,
+                kind: kind,
                 isCopy: isCopy))
     }
 }

@@ -11,7 +11,7 @@ package enum MergeOutcome: Hashable, Sendable {
     case conflictingValue
     /// The record was not stored, because the stored version is higher than the record's or the
     /// expected one.
-    case superseded(Version)
+    case superseded(GrepvineVersion)
     /// The record was rejected, because versions of the key up to this timestamp may have been
     /// evicted and must not return (rule E1).
     case evicted(HybridTimestamp)

@@ -139,7 +139,8 @@ struct RecordCounters: ~Copyable {
     /// Counts a value that is internal, or in a database other than 0.
     @inline(__always)
     private mutating func countValue(
-        _ key: UnsafeRawBufferPointer, _ contentType: ContentType, _ number: Int, expires: Bool,
+        _ key: UnsafeRawBufferPointer, _ contentType: GrepvineContentType, _ number: Int,
+        expires: Bool,
         by difference: Int
     ) {
         if contentType.isHidden {

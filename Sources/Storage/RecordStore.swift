@@ -24,7 +24,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var versionHistory = SupersededVersions()
     var chunkDirectory = ChunkDirectory()
     /// The keys of the stored commit records and their parts.
-    package internal(set) var commitRecords: Set<Key> = []
+    package internal(set) var commitRecords: Set<GrepvineKey> = []
     package internal(set) var collections = CollectionRegistry()
     package var keyChanges = KeyChangeBuffer()
     /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
@@ -100,7 +100,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// The number of system records and commit records that have an expiry.
     package var expiringInternalKeys: Int { counters.totals.expiringInternalValues }
 
-    package func hash(of key: Key) -> KeyHash {
+    package func hash(of key: GrepvineKey) -> KeyHash {
         key.bytes.withUnsafeBytes { hash(of: $0, partition: Partition(of: key)) }
     }
 
@@ -191,10 +191,11 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// lower than every version. The bytes may come from a record that `find` returned, unless the
     /// store has a memory limit.
     package mutating func merge(
-        key: UnsafeRawBufferPointer, hash: KeyHash, version: Version, kind: RecordKind = .value,
-        expiry: WallTime? = nil, contentType: ContentType = .bytes,
+        key: UnsafeRawBufferPointer, hash: KeyHash, version: GrepvineVersion,
+        kind: RecordKind = .value,
+        expiry: GrepvineTime? = nil, contentType: GrepvineContentType = .bytes,
         value: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
-        ifNotAbove expected: Version? = nil
+        ifNotAbove expected: GrepvineVersion? = nil
     ) -> MergeOutcome {
         merge(
             RecordWriter.Source(
@@ -207,7 +208,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// marks a record copied from another owner. A copied delete is accepted even if it is older
     /// than an evicted version of the key, because all owners must have it.
     package mutating func merge(
-        _ record: RecordView, hash: KeyHash, ifNotAbove expected: Version? = nil,
+        _ record: RecordView, hash: KeyHash, ifNotAbove expected: GrepvineVersion? = nil,
         isCopy: Bool = false, admission: WriteAdmission = .ordinary
     ) -> MergeOutcome {
         precondition(!record.isCompressed, "a compressed record cannot be merged")
@@ -217,7 +218,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     private mutating func merge(
-        _ source: RecordWriter.Source, _ hash: KeyHash, _ expected: Version?, isCopy: Bool,
+        _ source: RecordWriter.Source, _ hash: KeyHash, _ expected: GrepvineVersion?, isCopy: Bool,
         _ admission: WriteAdmission
     ) -> MergeOutcome {
         if mayLackRoom(for: source.size) {
@@ -325,7 +326,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// Removes a key without leaving a tombstone if its record still has this version, for example
     /// to evict a value or purge an old tombstone. Returns whether the key was removed.
     package mutating func remove(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, ifVersion version: Version
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, ifVersion version: GrepvineVersion
     ) -> Bool {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return false }
         let record = segments.bases.record(RecordAddress(slot: slot.pointee))
@@ -357,29 +358,31 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         if source.contentType.isChunked { didStoreRoot(source.key, replacing: stored) }
         if source.contentType.isCollection { collections.add(source.key, source.contentType) }
         if source.contentType.isChunk { chunkDirectory.insert(Array(source.key)) }
-        if source.contentType == .commit { commitRecords.insert(Key(Array(source.key))) }
+        if source.contentType == .commit { commitRecords.insert(GrepvineKey(Array(source.key))) }
     }
 
     mutating func removeFromCounters(_ record: RecordView, _ partition: Int) {
         counters.remove(record, in: partition)
         guard !record.isTombstone else { return }
         if record.isCompressed { dictionaries.count(record, by: -1) }
-        if record.contentType.isChunked { chunkDirectory.changed.append(Key(Array(record.key))) }
+        if record.contentType.isChunked {
+            chunkDirectory.changed.append(GrepvineKey(Array(record.key)))
+        }
         if record.contentType.isCollection { collections.remove(record.key, record.contentType) }
         if record.contentType.isChunk, let collection = chunkDirectory.remove(Array(record.key)) {
             collections.removeChunk(of: collection)
         }
-        if record.contentType == .commit { commitRecords.remove(Key(Array(record.key))) }
+        if record.contentType == .commit { commitRecords.remove(GrepvineKey(Array(record.key))) }
     }
 
     /// The number of stored chunks: sections of large collections, each under an `InternalKey`.
     package var chunks: Int { chunkDirectory.count }
 
     /// The keys of the collections of which any chunk is stored, in no particular order.
-    package var collectionsWithChunks: [Key] { Array(chunkDirectory.names.keys) }
+    package var collectionsWithChunks: [GrepvineKey] { Array(chunkDirectory.names.keys) }
 
     /// The names of a collection's stored chunks, including any that its root does not list.
-    package func chunkNames(of collection: Key) -> Set<[UInt8]> {
+    package func chunkNames(of collection: GrepvineKey) -> Set<[UInt8]> {
         chunkDirectory.names[collection] ?? []
     }
 
@@ -388,13 +391,13 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// Returns the collections that need checking since the last call, because their root was
     /// deleted, has expired or was overwritten by a plain value, or because eviction may have taken
     /// a chunk that their root lists.
-    package mutating func takeChangedCollections() -> [Key] {
+    package mutating func takeChangedCollections() -> [GrepvineKey] {
         defer { chunkDirectory.changed = [] }
         return chunkDirectory.changed
     }
 
     /// Like `find(_:_:)`, for callers that have no hash.
-    package func find(_ key: Key) -> RecordView? {
+    package func find(_ key: GrepvineKey) -> RecordView? {
         key.bytes.withUnsafeBytes { find($0, hash(of: $0, partition: Partition(of: key))) }
     }
 
@@ -405,7 +408,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             // Undo `removeFromCounters`: the writer of the new root deletes the chunks it drops.
             chunkDirectory.changed.removeLast()
         } else if hasEvicted {
-            chunkDirectory.changed.append(Key(Array(key)))
+            chunkDirectory.changed.append(GrepvineKey(Array(key)))
         }
     }
 
@@ -770,12 +773,12 @@ extension Record {
 /// The stored chunks of each large collection (docs/design/data-types.md).
 struct ChunkDirectory {
     /// The names of the stored chunks, by the key of their collection.
-    private(set) var names: [Key: Set<[UInt8]>] = [:]
+    private(set) var names: [GrepvineKey: Set<[UInt8]>] = [:]
     /// The number of stored chunks.
     private(set) var count = 0
     /// The collections whose root (the record that lists the chunks) and stored chunks may have
     /// ceased to match since the last `takeChangedCollections`.
-    var changed: [Key] = []
+    var changed: [GrepvineKey] = []
 
     mutating func insert(_ key: [UInt8]) {
         count += 1
@@ -784,7 +787,7 @@ struct ChunkDirectory {
     }
 
     /// Returns the key of the chunk's collection.
-    mutating func remove(_ key: [UInt8]) -> Key? {
+    mutating func remove(_ key: [UInt8]) -> GrepvineKey? {
         count -= 1
         guard let (collection, name) = InternalKey.parseChunk(key) else { return nil }
         if let index = names.index(forKey: collection) {

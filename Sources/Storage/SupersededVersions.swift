@@ -12,12 +12,12 @@ struct SupersededVersions: ~Copyable {
     /// One table entry, initially all zeroes.
     private struct Entry {
         /// The versions, newest first.
-        var versions: (Version, Version, Version)
+        var versions: (GrepvineVersion, GrepvineVersion, GrepvineVersion)
         /// The highest timestamp of any version that a colliding version has pushed out of this
         /// table entry.
         var maxDisplaced: HybridTimestamp
 
-        func contains(_ version: Version) -> Bool {
+        func contains(_ version: GrepvineVersion) -> Bool {
             versions.0 == version || versions.1 == version || versions.2 == version
         }
     }
@@ -34,7 +34,7 @@ struct SupersededVersions: ~Copyable {
     /// history is disabled.
     private var start: HybridTimestamp?
     /// Recently added versions, buffered here while their table entries are prefetched.
-    private let pending = UnsafeMutableBufferPointer<Version>.allocate(capacity: 32)
+    private let pending = UnsafeMutableBufferPointer<GrepvineVersion>.allocate(capacity: 32)
     private var pendingCount = 0
 
     deinit { pending.deallocate() }
@@ -52,7 +52,7 @@ struct SupersededVersions: ~Copyable {
     }
 
     @inline(__always)
-    mutating func insert(_ version: Version) {
+    mutating func insert(_ version: GrepvineVersion) {
         guard isEnabled else { return }
         grepvine_prefetch(entry(of: version))
         pending[pendingCount] = version
@@ -61,13 +61,14 @@ struct SupersededVersions: ~Copyable {
     }
 
     /// Makes the result of `contains` unknown for a version that is not in the table.
-    mutating func markUncertain(_ version: Version) {
+    mutating func markUncertain(_ version: GrepvineVersion) {
         let entry = allocatedEntry(of: version)
         entry.pointee.maxDisplaced = max(entry.pointee.maxDisplaced, version.clock)
     }
 
     @inline(__always)
-    private mutating func allocatedEntry(of version: Version) -> UnsafeMutablePointer<Entry> {
+    private mutating func allocatedEntry(of version: GrepvineVersion) -> UnsafeMutablePointer<Entry>
+    {
         if entries == nil {
             memory = MemorySegment(bytes: Self.count * Self.entryBytes)
             entries = memory?.base
@@ -95,7 +96,7 @@ struct SupersededVersions: ~Copyable {
     ///
     /// - Parameter isFromThisBoot: The version was assigned in this boot, so no previous boot can
     ///   have stored it.
-    func contains(_ version: Version, isFromThisBoot: Bool) -> Bool? {
+    func contains(_ version: GrepvineVersion, isFromThisBoot: Bool) -> Bool? {
         guard let start else { return nil }
         if pending[..<pendingCount].contains(version) { return true }
         var maxDisplaced = isFromThisBoot ? HybridTimestamp(rawValue: 0) : start
@@ -107,7 +108,7 @@ struct SupersededVersions: ~Copyable {
     }
 
     @inline(__always)
-    private func entry(of version: Version) -> UnsafeMutablePointer<Entry>? {
+    private func entry(of version: GrepvineVersion) -> UnsafeMutablePointer<Entry>? {
         let hash = Int(truncatingIfNeeded: FastHash.fold(version.clock.rawValue, version.origin))
         let offset = (hash & (Self.count - 1)) * Self.entryBytes
         return entries?.advanced(by: offset).assumingMemoryBound(to: Entry.self)
@@ -127,11 +128,13 @@ extension RecordStore {
     /// Adds to the history the version of an atomic command (a read-modify-write through Paxos)
     /// that arrived after a newer write. The command still counts as applied just before that
     /// write, because its Paxos promise kept older writes out.
-    package mutating func recordSuperseded(_ version: Version) { versionHistory.insert(version) }
+    package mutating func recordSuperseded(_ version: GrepvineVersion) {
+        versionHistory.insert(version)
+    }
 
     /// Records that a write may take effect without being stored here, so that `wasStored` does
     /// not deny it.
-    package mutating func recordUncertain(_ version: Version) {
+    package mutating func recordUncertain(_ version: GrepvineVersion) {
         versionHistory.markUncertain(version)
     }
 
@@ -139,7 +142,7 @@ extension RecordStore {
     /// is no longer known.
     ///
     /// - Parameter isFromThisBoot: This node assigned the version in its current boot.
-    package func wasStored(_ version: Version, isFromThisBoot: Bool = false) -> Bool? {
+    package func wasStored(_ version: GrepvineVersion, isFromThisBoot: Bool = false) -> Bool? {
         versionHistory.contains(version, isFromThisBoot: isFromThisBoot)
     }
 }

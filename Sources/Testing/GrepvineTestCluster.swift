@@ -97,7 +97,7 @@ public final class GrepvineTestCluster: Sendable {
         let start = SystemClock.instant()
         while let obstacle = try await obstacle() {
             guard SystemClock.instant() - start < timeout else {
-                throw Failure(
+                throw GrepvineFailure(
                     .timedOut, "the cluster is not stable after \(timeout.clamped): \(obstacle)")
             }
             try await Task.sleep(for: .milliseconds(10))
@@ -116,7 +116,7 @@ public final class GrepvineTestCluster: Sendable {
                 (epoch, obstacle) = try await server.inspect {
                     ($0.topology?.epoch, obstacleToServing(of: $0, with: names))
                 }
-            } catch let failure as Failure {
+            } catch let failure as GrepvineFailure {
                 return "\(name): \(failure.message)"
             }
             if let obstacle { return "\(name): \(obstacle)" }
@@ -126,7 +126,7 @@ public final class GrepvineTestCluster: Sendable {
     }
 }
 
-private func obstacleToServing(of node: borrowing Node, with names: [String]) -> String? {
+private func obstacleToServing(of node: Node, with names: [String]) -> String? {
     if let reason = node.notReadyReason { return reason }
     guard let topology = node.topology, topology.plan == nil else { return "partitions are moving" }
     let serving = node.members().filter {
@@ -162,7 +162,7 @@ public func withTestCluster<Value>(
     body: (GrepvineTestCluster) async throws -> Value
 ) async throws -> Value {
     guard (1...64).contains(nodes) else {
-        throw Failure(.badConfiguration, "nodes is \(nodes), it must be between 1 and 64")
+        throw GrepvineFailure(.badConfiguration, "nodes is \(nodes), it must be between 1 and 64")
     }
     let members = try TestNodes(isPersistent: persistent, configure: configure)
     let value: Value

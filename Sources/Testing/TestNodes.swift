@@ -15,8 +15,8 @@ final class TestNodes: @unchecked Sendable {
     // Sendable: the mutable properties are accessed only under the lock.
     struct Instance {
         /// The settings before the ports were bound and the seeds were chosen.
-        let configuration: ServerConfiguration
-        let server: Server
+        let configuration: GrepvineServerConfiguration
+        let server: GrepvineServer
         /// The task that runs the server; nil once its outcome has been reported.
         var task: Task<Void, any Error>?
     }
@@ -24,12 +24,15 @@ final class TestNodes: @unchecked Sendable {
     /// A name that no other cluster has, because a port can pass from one cluster to another.
     private let clusterName = "test-\(UUID().uuidString.prefix(8).lowercased())"
     private let directory: URL?
-    private let configure: @Sendable (inout ServerConfiguration) -> Void
+    private let configure: @Sendable (inout GrepvineServerConfiguration) -> Void
     private let lock = Lock()
     private var instances: [Instance] = []
     private var clients: [GrepvineClient] = []
 
-    init(isPersistent: Bool, configure: @escaping @Sendable (inout ServerConfiguration) -> Void)
+    init(
+        isPersistent: Bool,
+        configure: @escaping @Sendable (inout GrepvineServerConfiguration) -> Void
+    )
         throws
     {
         self.configure = configure
@@ -46,14 +49,14 @@ final class TestNodes: @unchecked Sendable {
     func node(_ number: Int) throws -> Instance {
         let all = all
         guard all.indices.contains(number) else {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest, "there is no node \(number); the nodes are 0 to \(all.count - 1)")
         }
         return all[number]
     }
 
     /// Returns the servers that have not stopped. Throws the fatal error of one that has.
-    func running() async throws -> [Server] {
+    func running() async throws -> [GrepvineServer] {
         let all = all
         try await end(all.indices.filter { all[$0].server.hasStopped }) { _ in }
         return self.all.filter { $0.task != nil }.map(\.server)
@@ -62,7 +65,7 @@ final class TestNodes: @unchecked Sendable {
     /// Starts a new node and returns its number. Without `expected`, the node only joins.
     func add(expecting expected: Int?) throws -> Int {
         let number = all.count
-        var configuration = ServerConfiguration()
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         (configuration.node.name, configuration.node.cluster) = ("node-\(number)", clusterName)
         configuration.node.gossip = .local
@@ -95,8 +98,8 @@ final class TestNodes: @unchecked Sendable {
         lock.withLock { instances[number] = instance }
     }
 
-    private func makeServer(_ base: ServerConfiguration, expecting expected: Int?)
-        throws -> Server
+    private func makeServer(_ base: GrepvineServerConfiguration, expecting expected: Int?)
+        throws -> GrepvineServer
     {
         var configuration = base
         let isAlone = expected == 1
@@ -105,11 +108,11 @@ final class TestNodes: @unchecked Sendable {
         configuration.node.seeds = isAlone ? [] : seeds
         configuration.node.expectedNodes = isAlone ? nil : expected
         configuration.isOwnSeed = !isAlone
-        return try Server(configuration)
+        return try GrepvineServer(configuration)
     }
 
     /// Applies `action` to the running nodes among `numbers`, and waits until they have stopped.
-    func end(_ numbers: [Int], by action: (Server) -> Void) async throws {
+    func end(_ numbers: [Int], by action: (GrepvineServer) -> Void) async throws {
         let ending = try numbers.map(node)
         for instance in ending where instance.task != nil { action(instance.server) }
         var outcome = Result<Void, any Error>.success(())

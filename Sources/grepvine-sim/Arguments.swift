@@ -106,7 +106,7 @@ struct Arguments: Sendable {
     static func bug(_ text: String) throws(UsageError) -> NodeConfiguration.PlantedBug {
         if let bug = NodeConfiguration.PlantedBug(rawValue: text) {
             if PlantedBugs(bug).contains(bug) { return bug }
-            throw UsageError(text: "this build has no planted bugs: build it with PLANTED_BUGS=1")
+            throw UsageError(text: "this build has no planted bugs: build it with TEST_BUILD=1")
         }
         let names = NodeConfiguration.PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")
         throw UsageError(text: "unknown planted bug '\(text)': expected one of \(names)")

@@ -4,14 +4,14 @@ import Testing
 
 @Suite("Reconnect backoff")
 struct BackoffTests {
-    private static let seed = Address(host: "127.0.0.1", port: 1)
+    private static let seed = GrepvineAddress(host: "127.0.0.1", port: 1)
 
     /// Returns the retry delay after each of ten consecutive connection failures.
     private static func delays() throws -> [Duration] {
-        let dispatcher = try ClientEventLoop(ClientConfiguration(seeds: [seed]))
+        let dispatcher = try ClientEventLoop(GrepvineClientConfiguration(seeds: [seed]))
         let link = dispatcher.link(to: seed)
         return (0..<10).map { _ -> Duration in
-            dispatcher.fail(link, Failure(.unavailable, "nobody is there"))
+            dispatcher.fail(link, GrepvineFailure(.unavailable, "nobody is there"))
             return link.retryAt - dispatcher.now
         }
     }

@@ -35,7 +35,7 @@ struct BatchTests {
         cluster.onData { _ in
             attempts.add(())
             guard attempts.all.count == 1 else { return .reply(.written(FakeCluster.receipt)) }
-            return .reply(.failure(Failure(.overloaded, "busy", isDefinite: isDefinite)))
+            return .reply(.failure(GrepvineFailure(.overloaded, "busy", isDefinite: isDefinite)))
         }
         try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let result = try await client.set(["k": "v"])
@@ -48,7 +48,7 @@ struct BatchTests {
     func unresponsiveOwner() async throws {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         (configuration.maxInFlight, configuration.timeout) = (16, .seconds(100))
         let keys = (0..<20).flatMap { [cluster.key(ownedBy: 0, $0), cluster.key(ownedBy: 1, $0)] }
         try await withClient(configuration) { client in
@@ -69,9 +69,9 @@ struct BatchTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxInFlight = 8
-        let keys = (0..<10).map { Key("k\($0)") }
+        let keys = (0..<10).map { GrepvineKey("k\($0)") }
         try await withClient(configuration) { client in
             let result = try await client.delete(keys, timeout: .milliseconds(300))
             #expect(result.failures.values.map(\.code) == Array(repeating: .timedOut, count: 10))
@@ -88,9 +88,9 @@ struct BatchTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         (configuration.maxInFlight, configuration.timeout) = (4, .seconds(8))
-        let (node, keys) = (cluster.nodes[0], (0..<110).map { Key("k\($0)") })
+        let (node, keys) = (cluster.nodes[0], (0..<110).map { GrepvineKey("k\($0)") })
         let replies = Task {
             for index in keys.indices {
                 let requests = await node.data(index + 1)

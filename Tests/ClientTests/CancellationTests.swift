@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Cancellation", .timeLimit(.minutes(5)))
 struct CancellationTests {
-    private static let calls: [String: @Sendable (Client) async throws -> Void] = [
+    private static let calls: [String: @Sendable (GrepvineClient) async throws -> Void] = [
         "get": { _ = try await $0.get("k") },
         "get as": { _ = try await $0.get("k", as: Int.self) },
         "get many": { _ = try await $0.get(["k"]) },
@@ -33,7 +33,7 @@ struct CancellationTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         // The node ignores direct reads, so those calls must fall back to a request.
         configuration.ownerTimeout = .milliseconds(250)
         try await withClient(configuration) { client in

@@ -11,7 +11,7 @@ struct ChunkedCollectionTests {
 
     /// A node with small chunks, and a client whose frames are smaller than the collections.
     private func withNode(
-        chunkSize: Int = 1024, _ body: (Client) async throws -> Void
+        chunkSize: Int = 1024, _ body: (GrepvineClient) async throws -> Void
     ) async throws {
         try await withTestCluster(nodes: 1) {
             $0.node.limits.chunkSize = chunkSize
@@ -22,17 +22,18 @@ struct ChunkedCollectionTests {
 
     @discardableResult
     private func run(
-        _ command: AtomicCommand, on key: Key, _ client: Client
+        _ command: AtomicCommand, on key: GrepvineKey, _ client: GrepvineClient
     ) async throws -> CommandReply {
         try await client.send(.outcome(of: command, on: key), of: .init(nil), timeout: nil).reply
     }
 
-    private func root(of key: Key, _ client: Client) async throws -> Entry {
+    private func root(of key: GrepvineKey, _ client: GrepvineClient) async throws -> GrepvineEntry {
         try #require(try await client.send(.entry(of: key, nil), of: .init(nil), timeout: nil))
     }
 
     /// Adds all elements with one of Redis's commands.
-    private func fill(_ key: Key, with name: String, _ client: Client) async throws {
+    private func fill(_ key: GrepvineKey, with name: String, _ client: GrepvineClient) async throws
+    {
         for (index, element) in Self.elements.enumerated() {
             let command =
                 switch name {
@@ -52,13 +53,13 @@ struct ChunkedCollectionTests {
         "every kind of read returns the elements that the collection has without chunks",
         arguments: ["rpush", "hset", "sadd", "zadd", "xadd"])
     func allElements(_ name: String) async throws {
-        var expected: Entry?
+        var expected: GrepvineEntry?
         try await withNode(chunkSize: 1 << 20) { client in
             try await fill("k", with: name, client)
             expected = try await root(of: "k", client)
         }
         // Hashes and sets have no order.
-        func lines(_ entry: Entry?) -> [Substring] {
+        func lines(_ entry: GrepvineEntry?) -> [Substring] {
             let lines = String(decoding: entry?.value ?? [], as: UTF8.self).split(separator: "\n")
             return name == "hset" || name == "sadd" ? lines.sorted() : lines
         }
@@ -79,7 +80,7 @@ struct ChunkedCollectionTests {
     }
 
     private func send(
-        _ read: CollectionPageRequest, on key: Key, _ client: Client
+        _ read: CollectionPageRequest, on key: GrepvineKey, _ client: GrepvineClient
     ) async throws -> CommandReply {
         try await run(read.command, on: key, client)
     }

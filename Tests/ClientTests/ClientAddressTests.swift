@@ -15,7 +15,9 @@ struct ClientAddressTests {
             guard $0.node.name == "node-1" else { return }
             ($0.node.clientHost, $0.node.clientPort, $0.node.clientRESPPort) = ("localhost", 1, 2)
         } body: { cluster in
-            let (first, advertised) = (cluster.servers[0], Address(host: "localhost", port: 1))
+            let (first, advertised) = (
+                cluster.servers[0], GrepvineAddress(host: "localhost", port: 1)
+            )
             let client = try cluster.makeClient {
                 $0.extendTimeouts()
                 $0.routing = .proxy(first.address)
@@ -41,11 +43,11 @@ struct ClientAddressTests {
 
     @Test("a host that is too long to be gossiped is rejected at the start")
     func longHost() {
-        var configuration = ServerConfiguration()
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.node.clientHost = String(repeating: "a", count: 181)
-        #expect(throws: Failure.self) {
-            try Server(configuration, log: LogWriter(node: "n", minimum: .error))
+        #expect(throws: GrepvineFailure.self) {
+            try GrepvineServer(configuration, log: LogWriter(node: "n", minimum: .error))
         }
     }
 }

@@ -10,7 +10,7 @@ struct ClientLimitTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxInFlight = 2
         try await withClient(configuration) { client in
             async let first = client.get("a")
@@ -31,7 +31,7 @@ struct ClientLimitTests {
     func parked() async throws {
         let node = try FakeNode(1)
         defer { node.stop() }
-        var configuration = ClientConfiguration.untimed(seeds: [node.address])
+        var configuration = GrepvineClientConfiguration.untimed(seeds: [node.address])
         configuration.maxInFlight = 1
         try await withClient(configuration) { client in
             let waiting = Task { await throwsCancellation { try await client.get("a") } }
@@ -47,7 +47,7 @@ struct ClientLimitTests {
     func tooLarge() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxFrame = 64 << 10
         try await withClient(configuration) { client in
             let value = [UInt8](repeating: 1, count: 64 << 10)
@@ -64,7 +64,7 @@ struct ClientLimitTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            let key = Key([UInt8](repeating: 1, count: count))
+            let key = GrepvineKey([UInt8](repeating: 1, count: count))
             let failure = await thrown { try await client.delete(key) }
             #expect(failure?.isDefinite == true)
         }
@@ -75,7 +75,7 @@ struct ClientLimitTests {
     func unresponsiveNode() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(GrepvineClientConfiguration(seeds: cluster.seeds)) { client in
             _ = try await client.get("k")
             cluster.nodes[0].hang()
             cluster.nodes[0].onHello(.welcome())

@@ -5,12 +5,12 @@ import Testing
 /// Tests expiry when the client's wall clock differs from the nodes' clocks.
 @Suite("TTLs under client clock skew", .timeLimit(.minutes(5)))
 struct ClusterTimeTests {
-    private static let key = Key("grape")
+    private static let key = GrepvineKey("grape")
 
     /// Runs `body` with a client connected to three owners whose clocks are `offset` ahead of its
     /// own.
     private func withOwners(
-        ahead offset: Duration, _ body: (Client, FakeCluster) async throws -> Void
+        ahead offset: Duration, _ body: (GrepvineClient, FakeCluster) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }

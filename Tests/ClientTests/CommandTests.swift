@@ -17,7 +17,7 @@ struct CommandTests {
                 ["SET", "c", "1"], ["INCR", "a"], ["MGET", "c", "d"],
             ])
             guard case .failure(let failure) = replies[1] else {
-                throw Failure(.badValue, "\(replies)")
+                throw GrepvineFailure(.badValue, "\(replies)")
             }
             #expect(replies[0].text == "OK" && failure.code == .wrongType)
             #expect(replies[2] == .array([.string([49]), .null]))

@@ -10,7 +10,7 @@ struct CompletionBatchTests {
     private let deadline = Instant.start + CompletionBatch.maxDelay
 
     init() throws {
-        submissions = try ClientEventLoop(ClientConfiguration(seeds: [])).submissions
+        submissions = try ClientEventLoop(GrepvineClientConfiguration(seeds: [])).submissions
     }
 
     private static func call() -> PendingCall {
@@ -156,7 +156,8 @@ struct CompletionBatchTests {
             for _ in 0..<size {
                 table.append(
                     FanOutRequest(
-                        table.nextID, Self.call(), Key("k"), [], epoch: 1, ownerDeadline: deadline))
+                        table.nextID, Self.call(), GrepvineKey("k"), [], epoch: 1,
+                        ownerDeadline: deadline))
             }
             table.closeGroup()
         }

@@ -5,7 +5,7 @@ import Testing
 /// Stale-while-revalidate and "not found" results.
 extension ComputeTests {
     /// Reads `k`, which counts as stale if it expires within an hour.
-    private func read(_ client: Client, _ work: Gated) async throws -> String {
+    private func read(_ client: GrepvineClient, _ work: Gated) async throws -> String {
         try await client.getOrCompute(
             "k", as: String.self, expiration: .after(.seconds(600)),
             staleWhileRevalidate: .seconds(3600), work.compute)
@@ -23,7 +23,7 @@ extension ComputeTests {
             work.gate.add(())
             try await until { try await read(second, work) == "fresh" }
             guard case .remaining(let ttl) = try await first.ttl("k") else {
-                throw Failure(.badValue, "no expiry")
+                throw GrepvineFailure(.badValue, "no expiry")
             }
             #expect(ttl > .seconds(4000) && work.starts.all.count == 1)
         }
@@ -56,7 +56,7 @@ extension ComputeTests {
     func refreshLimit() async {
         let (table, starts, gate) = (FlightTable(), Journal<Int>(), Journal<Void>())
         for number in 0...FlightTable.maxRefreshes {
-            table.refresh(Key("\(number)")) {
+            table.refresh(GrepvineKey("\(number)")) {
                 starts.add(number)
                 await gate.count(1)
             }
@@ -70,7 +70,7 @@ extension ComputeTests {
     func notFound() async throws {
         try await withClients { first, second in
             let runs = Journal<Void>()
-            func read(_ client: Client) async throws -> [UInt8]? {
+            func read(_ client: GrepvineClient) async throws -> [UInt8]? {
                 try await client.getOrCompute("k", notFoundTTL: .seconds(600)) {
                     runs.add(())
                     return nil

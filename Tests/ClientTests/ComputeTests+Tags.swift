@@ -4,7 +4,7 @@ import Testing
 
 /// Tags, and calls for many keys.
 extension ComputeTests {
-    private func read(_ client: Client, _ key: String, _ tags: [String], else value: Int?)
+    private func read(_ client: GrepvineClient, _ key: String, _ tags: [String], else value: Int?)
         async throws -> Int?
     {
         try await client.getOrCompute(key, as: Int.self, notFoundTTL: .seconds(600), tags: tags) {
@@ -143,7 +143,8 @@ extension ComputeTests {
 
     @Test("a batch is computed while the cluster is down")
     func batchDuringOutage() async throws {
-        try await withClient(ClientConfiguration(seeds: [FakeCluster.deadAddress()])) { client in
+        try await withClient(GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])) {
+            client in
             let values = try await client.getOrCompute(["a"], as: Int.self, tags: ["x"]) {
                 [$0[0]: 1]
             }

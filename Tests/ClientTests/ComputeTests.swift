@@ -23,21 +23,22 @@ struct ComputeTests {
             return text
         }
 
-        func call(_ client: Client) -> Task<String, any Error> {
+        func call(_ client: GrepvineClient) -> Task<String, any Error> {
             Task { try await client.getOrCompute("k", as: String.self, compute) }
         }
     }
 
     /// Runs `body` with two clients of one node, which stand for two processes.
     func withClients(
-        leaseTTL: Duration = .seconds(60), _ body: (Client, Client) async throws -> Void
+        leaseTTL: Duration = .seconds(60),
+        _ body: (GrepvineClient, GrepvineClient) async throws -> Void
     ) async throws {
-        var node = ServerConfiguration()
+        var node = GrepvineServerConfiguration()
         (node.listenHost, node.port) = (FakeNode.unusedHost(), 0)
         (node.respPort, node.httpPort) = (nil, nil)
         node.node.limits.maxValueSize = 10_000
         try await withServer(node) { server in
-            var configuration = ClientConfiguration.untimed(seeds: [server.address])
+            var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
             configuration.computeLeaseTTL = .seconds(60)
             try await withClient(configuration) { second in
                 configuration.computeLeaseTTL = leaseTTL
@@ -106,7 +107,7 @@ struct ComputeTests {
         let (node, hooks) = (try FakeNode(1), RecordingHooks())
         defer { node.stop() }
         node.hang()
-        var configuration = ClientConfiguration(seeds: [
+        var configuration = GrepvineClientConfiguration(seeds: [
             isHung ? node.address : FakeCluster.deadAddress()
         ])
         (configuration.timeout, configuration.connectTimeout) = (.seconds(600), .seconds(600))
@@ -127,10 +128,10 @@ struct ComputeTests {
     func noFallback() async throws {
         let node = try FakeNode(1)
         defer { node.stop() }
-        node.onHello(.reject(Failure(.unauthenticated, "wrong password")))
-        var strict = ClientConfiguration(seeds: [FakeCluster.deadAddress()])
+        node.onHello(.reject(GrepvineFailure(.unauthenticated, "wrong password")))
+        var strict = GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])
         strict.computesDuringOutage = false
-        let cases: [(ClientConfiguration, Failure.Code)] = [
+        let cases: [(GrepvineClientConfiguration, GrepvineFailure.Code)] = [
             (strict, .unreachable), (.untimed(seeds: [node.address]), .unauthenticated),
         ]
         for (configuration, code) in cases {
@@ -251,7 +252,7 @@ struct ComputeTests {
             #expect(try await client.getOrCompute("k") { large } == large)
             #expect(try await client.getOrCompute("k", as: Double.self) { .nan }.isNaN)
             #expect(try await client.getOrCompute("") { [1] } == [1])
-            for expiration in [Expiration.keep, .after(.zero)] {
+            for expiration in [GrepvineExpiration.keep, .after(.zero)] {
                 #expect(try await client.getOrCompute("k", expiration: expiration) { [1] } == [1])
             }
             #expect(try await client.get("k") == nil)

@@ -40,7 +40,8 @@ struct ConditionalWriteTests {
     @Test("exactly one of many concurrent creations succeeds")
     func oneWinner() async throws {
         try await withSingleNode { client in
-            let winners = try await withThrowingTaskGroup(of: (String, Version?).self) { group in
+            let winners = try await withThrowingTaskGroup(of: (String, GrepvineVersion?).self) {
+                group in
                 for number in 0..<50 {
                     group.addTask {
                         ("\(number)", try await client.set("k", "\(number)", if: .absent))
@@ -56,7 +57,7 @@ struct ConditionalWriteTests {
     @Test("a conditional write stores the content type and expiry like a plain one")
     func typeAndExpiry() async throws {
         try await withSingleNode { client in
-            let time = WallTime.now + .seconds(1000)
+            let time = GrepvineTime.now + .seconds(1000)
             _ = try await client.set("k", json: [1], if: .absent, expiration: .at(time))
             var entry = try await client.get("k")
             #expect(entry?.contentType == .json && entry?.expiry == time)
@@ -66,7 +67,7 @@ struct ConditionalWriteTests {
             _ = try await client.set("k", Data([1]), if: .present)
             entry = try await client.get("k")
             #expect(entry?.contentType == .bytes && entry?.expiry == nil && entry?.value == [1])
-            for past in [Expiration.after(.zero), .at(WallTime(milliseconds: -5))] {
+            for past in [GrepvineExpiration.after(.zero), .at(GrepvineTime(milliseconds: -5))] {
                 #expect(try await client.set("old", [1], if: .absent, expiration: past) != nil)
                 #expect(try await client.get("old") == nil)
             }
@@ -119,7 +120,7 @@ struct ConditionalWriteTests {
             let version = try await client.update("k", as: [Int].self) { $0 ?? [] }
             let entry = try await client.get("k")
             #expect(entry?.contentType == .json && entry?.version == version)
-            try await withThrowingTaskGroup(of: Version.self) { group in
+            try await withThrowingTaskGroup(of: GrepvineVersion.self) { group in
                 for number in 0..<10 {
                     group.addTask {
                         try await client.update("k", as: [Int].self) { ($0 ?? []) + [number] }

@@ -6,12 +6,12 @@ import Testing
 struct DateTests {
     private func encode(_ seconds: Double) throws -> String {
         let date = Date(timeIntervalSinceReferenceDate: seconds)
-        let json = try ClientConfiguration.defaultJSONEncoder().encode(date)
+        let json = try GrepvineClientConfiguration.defaultJSONEncoder().encode(date)
         return try JSONDecoder().decode(String.self, from: json)
     }
 
     private func decode(_ text: String) throws -> Double {
-        try ClientConfiguration.defaultJSONDecoder().decode(
+        try GrepvineClientConfiguration.defaultJSONDecoder().decode(
             Date.self, from: Data("\"\(text)\"".utf8)
         )
         .timeIntervalSinceReferenceDate

@@ -9,7 +9,7 @@ struct DescriptionTests {
     func values() {
         let version = FakeCluster.version
         var entry = FakeCluster.entry("secret")
-        entry.expiry = WallTime(milliseconds: 1500)
+        entry.expiry = GrepvineTime(milliseconds: 1500)
         let lines = [
             GrepHit.Line(number: 1, offset: 0, text: [0x61], isMatch: false),
             GrepHit.Line(number: 2, offset: 2, text: [0x62, 0xff], isMatch: true),
@@ -17,9 +17,9 @@ struct DescriptionTests {
         var summary = GrepSummary()
         (summary.missing, summary.reasons) = ([Partition(of: "k")], [.deadline])
         let cases: [(Any, String)] = [
-            ([ContentType.json, .chunkedHash], "[json, hash]"),
-            (Failure.Code.timedOut, "timed-out"),
-            (Expiration.at(WallTime(milliseconds: .max)), "at 9223372036854775807 ms"),
+            ([GrepvineContentType.json, .chunkedHash], "[json, hash]"),
+            (GrepvineFailure.Code.timedOut, "timed-out"),
+            (GrepvineExpiration.at(GrepvineTime(milliseconds: .max)), "at 9223372036854775807 ms"),
             (entry, "text, 6 bytes, version \(version), expires 1970-01-01T00:00:01.500Z"),
             (FakeCluster.receipt, "version \(version), acknowledged by 1 of 1 owner"),
             (GrepQuery("a|b", keyPrefix: "logs/"), #"grep "a|b" in "logs/""#),
@@ -34,17 +34,17 @@ struct DescriptionTests {
 
     @Test("a failure has the same text in every form")
     func failure() {
-        let error: any Error = Failure(.unavailable, "1 of 3 owners is up")
+        let error: any Error = GrepvineFailure(.unavailable, "1 of 3 owners is up")
         let texts = ["\(error)", String(reflecting: error), error.localizedDescription]
         #expect(Set(texts) == ["unavailable: 1 of 3 owners is up"])
     }
 
     @Test("no description or dump contains a secret")
     func secrets() throws {
-        var configuration = ClientConfiguration(seeds: [FakeCluster.deadAddress()])
+        var configuration = GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])
         configuration.credentials = .password(user: "ann", password: "{{{{")
-        let client = Client(configuration)
-        let key = try #require(SecretKey(text: String(repeating: "7b", count: 32)))
+        let client = GrepvineClient(configuration)
+        let key = try #require(GrepvineSecretKey(text: String(repeating: "7b", count: 32)))
         let values: [Any] = [
             configuration, client, client.session(), client.namespace("n", of: Int.self),
             client.grep(GrepQuery("x")), client.keys(), key,

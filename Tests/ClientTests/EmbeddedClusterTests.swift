@@ -4,9 +4,9 @@ import Testing
 
 @Suite("Clusters of embedded nodes", .long, .timeLimit(.minutes(5)))
 struct EmbeddedClusterTests {
-    private static let keys = (0..<50).map { Key("key-\($0)") }
+    private static let keys = (0..<50).map { GrepvineKey("key-\($0)") }
 
-    private func fill(_ client: Client) async throws {
+    private func fill(_ client: GrepvineClient) async throws {
         for key in Self.keys { try await client.set(key, "v", consistency: .all) }
     }
 
@@ -24,7 +24,7 @@ struct EmbeddedClusterTests {
     func blockedLeave() async throws {
         try await withTestCluster(nodes: 4) { cluster in
             try await cluster.stop(3)
-            var failure: Failure?
+            var failure: GrepvineFailure?
             // The first attempts can end before the council has decided.
             while failure?.message.contains("still moving; node-3 is") != true {
                 failure = await thrown {
@@ -49,7 +49,7 @@ struct EmbeddedClusterTests {
             configuration.shutdown = .leave(timeout: .seconds(60))
             let servers = try ["a", "b"].map { name in
                 configuration.node.name = name
-                return try Server(configuration)
+                return try GrepvineServer(configuration)
             }
             let tasks = servers.map { server in Task { try await server.run() } }
             defer { for task in tasks { task.cancel() } }
@@ -64,15 +64,15 @@ struct EmbeddedClusterTests {
 
     @Test("replacing every instance three times over loses no key and fails no request")
     func redeployment() async throws {
-        var configuration = ServerConfiguration()
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.hooks.logger = GrepvineClosureLogger { _ in }
-        var instances: [(server: Server, task: Task<Void, any Error>)] = []
+        var instances: [(server: GrepvineServer, task: Task<Void, any Error>)] = []
         defer { for instance in instances { instance.server.stop() } }
         func start(_ number: Int) async throws {
             configuration.node.name = "instance-\(number)"
             configuration.node.seeds = instances.map(\.server.address)
-            let server = try Server(configuration)
+            let server = try GrepvineServer(configuration)
             instances.append((server, Task { try await server.run() }))
             try await server.whenReady()
         }
@@ -101,7 +101,7 @@ struct EmbeddedClusterTests {
     @Test("a node that cannot leave on shutdown logs the reason and stops")
     func leaveFails() async throws {
         let events = Journal<GrepvineLogEvent>()
-        var configuration = ServerConfiguration()
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.shutdown = .leave(timeout: .seconds(600))
         configuration.hooks.logger = GrepvineClosureLogger { events.add($0) }

@@ -5,8 +5,8 @@ import Testing
 
 @Suite("Embedded node", .timeLimit(.minutes(5)))
 struct EmbeddedNodeTests {
-    private static var configuration: ServerConfiguration {
-        var configuration = ServerConfiguration()
+    private static var configuration: GrepvineServerConfiguration {
+        var configuration = GrepvineServerConfiguration()
         configuration.listenHost = FakeNode.unusedHost()
         configuration.port = 0
         configuration.respPort = nil
@@ -17,7 +17,7 @@ struct EmbeddedNodeTests {
 
     @Test("withServer runs its closure with a ready node and stops the node afterwards")
     func withNode() async throws {
-        var address: Address?
+        var address: GrepvineAddress?
         let text = try await withServer(Self.configuration) { server in
             #expect(server.isReady)
             address = server.address
@@ -27,7 +27,7 @@ struct EmbeddedNodeTests {
             }
         }
         #expect(text == "v")
-        let gone = ClientConfiguration.untimed(seeds: [try #require(address)])
+        let gone = GrepvineClientConfiguration.untimed(seeds: [try #require(address)])
         try await withClient(gone) { client in
             let failure = await thrown { try await client.get("k", timeout: .milliseconds(200)) }
             #expect(failure != nil)
@@ -39,7 +39,7 @@ struct EmbeddedNodeTests {
         let events = Journal<GrepvineLogEvent>()
         var configuration = Self.configuration
         configuration.hooks.logger = GrepvineClosureLogger { events.add($0) }
-        let server = try Server(configuration)
+        let server = try GrepvineServer(configuration)
         let running = Task { try await server.run() }
         try await server.whenReady()
         let again = await thrown { try await server.run() }
@@ -59,7 +59,7 @@ struct EmbeddedNodeTests {
 
     @Test("two unnamed nodes on ephemeral ports get distinct names")
     func names() throws {
-        let servers = try (0..<2).map { _ in try Server(Self.configuration) }
+        let servers = try (0..<2).map { _ in try GrepvineServer(Self.configuration) }
         let names = Set(servers.map(\.configuration.node.name))
         #expect(names.count == 2 && !names.contains(""))
     }
@@ -67,15 +67,15 @@ struct EmbeddedNodeTests {
     @Test("a multi-key get works with more keys than maxInFlight")
     func severalKeys() async throws {
         try await withServer(Self.configuration) { server in
-            var configuration = ClientConfiguration.untimed(seeds: [server.address])
+            var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
             configuration.maxInFlight = 16
             try await withClient(configuration) { client in
-                let keys = (0..<100).map { Key("key-\($0)") }
+                let keys = (0..<100).map { GrepvineKey("key-\($0)") }
                 for key in keys[..<60] { try await client.set(key, "\(key)") }
                 let entries = try await client.get(keys + keys)
                 #expect(entries.count == 60)
                 #expect(entries.allSatisfy { $0.value.text == "\($0.key)" })
-                let none = try await client.get([Key]())
+                let none = try await client.get([GrepvineKey]())
                 #expect(none.isEmpty)
                 let empty = await thrown { try await client.get(["key-1", ""]) }
                 #expect(empty?.code == .badRequest)
@@ -103,7 +103,7 @@ struct EmbeddedNodeTests {
                 #expect(try await session.get(name)?.text == "v")
                 try await session.delete(name)
                 let leased = try await client.withLease(name, ttl: .seconds(3600)) { $0.name }
-                #expect(leased == Key("user:7"))
+                #expect(leased == GrepvineKey("user:7"))
             }
         }
     }
@@ -123,10 +123,10 @@ struct EmbeddedNodeTests {
     @Test("concurrent multi-key gets wait for capacity instead of failing")
     func concurrentBatches() async throws {
         try await withServer(Self.configuration) { server in
-            var configuration = ClientConfiguration.untimed(seeds: [server.address])
+            var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
             (configuration.maxInFlight, configuration.timeout) = (8, .seconds(60))
             try await withClient(configuration) { client in
-                let keys = (0..<20).map { Key("key-\($0)") }
+                let keys = (0..<20).map { GrepvineKey("key-\($0)") }
                 for key in keys { try await client.set(key, "v") }
                 try await withThrowingTaskGroup { group in
                     for _ in 0..<20 { group.addTask { try await client.get(keys).count } }

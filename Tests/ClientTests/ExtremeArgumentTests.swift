@@ -37,7 +37,7 @@ struct ExtremeArgumentTests {
     func calls(_ index: Int) async throws {
         let time = Self.durations[index]
         try await withSingleNode { client in
-            for expiration in [Expiration.after(time), .at(.now + time)] {
+            for expiration in [GrepvineExpiration.after(time), .at(.now + time)] {
                 _ = try? await client.set("a", "\(expiration)", expiration: expiration)
                 _ = try? await client.set("a", "v", expiration: expiration, consistency: .one)
                 _ = try? await client.set("a", "v", if: .present, expiration: expiration)
@@ -65,7 +65,7 @@ struct ExtremeArgumentTests {
     @Test("no setting ends the process", arguments: durations.indices)
     func settings(_ index: Int) async throws {
         let time = Self.durations[index]
-        let changes: [(inout ClientConfiguration) -> Void] = [
+        let changes: [(inout GrepvineClientConfiguration) -> Void] = [
             { $0.timeout = time }, { $0.computeTimeout = time }, { $0.computeLeaseTTL = time },
             { $0.connectTimeout = time }, { ($0.minBackoff, $0.maxBackoff) = (time, time) },
             { $0.nearCache = .init(maxStaleness: time) },
@@ -74,7 +74,7 @@ struct ExtremeArgumentTests {
         try await withSingleNode { first in
             for change in changes {
                 let seeds = [FakeCluster.deadAddress()] + first.configuration.seeds
-                var configuration = ClientConfiguration(seeds: seeds)
+                var configuration = GrepvineClientConfiguration(seeds: seeds)
                 change(&configuration)
                 let failure = await thrown {
                     try await withClient(configuration) { try await $0.getOrCompute("k") { [1] } }

@@ -8,8 +8,8 @@ struct FailureTests {
     /// Returns the failure of the first call that reaches the node. On a busy machine a call can
     /// time out before it is sent.
     private func failureOnceSent(
-        by client: Client, to node: FakeNode, _ call: () async throws -> Void
-    ) async throws -> Failure? {
+        by client: GrepvineClient, to node: FakeNode, _ call: () async throws -> Void
+    ) async throws -> GrepvineFailure? {
         while true {
             let failure = await thrown(call)
             // The node reads a connection's requests in order.
@@ -123,7 +123,9 @@ struct FailureTests {
         try await withClient(.untimed(seeds: cluster.seeds)) { client in
             async let texts = withThrowingTaskGroup(of: Bool.self) { group in
                 for index in 0..<20 {
-                    group.addTask { try await client.get(Key("\(index)"))?.text == "\(index)" }
+                    group.addTask {
+                        try await client.get(GrepvineKey("\(index)"))?.text == "\(index)"
+                    }
                 }
                 return try await group.reduce(into: []) { $0.append($1) }
             }
@@ -182,7 +184,7 @@ struct FailureTests {
     func failureFromNode() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let nodeFailure = Failure(
+        let nodeFailure = GrepvineFailure(
             .timedOut, "1 of 2 acks", isDefinite: false, version: FakeCluster.version, epoch: 1)
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest {

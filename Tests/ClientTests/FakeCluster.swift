@@ -12,7 +12,7 @@ struct FakeCluster {
         for node in nodes { node.onRequest(Self.script(node, topology)) }
     }
 
-    var seeds: [Address] { nodes.map(\.address) }
+    var seeds: [GrepvineAddress] { nodes.map(\.address) }
 
     /// Returns a topology that assigns partition p to nodes p + shift, p + shift + 1, … modulo the
     /// node count.
@@ -28,8 +28,8 @@ struct FakeCluster {
     }
 
     /// A key whose first owner is `node`.
-    func key(ownedBy node: Int, _ salt: Int = 0) -> Key {
-        let keys = (salt * 10_000..<(salt + 1) * 10_000).lazy.map { Key("key-\($0)") }
+    func key(ownedBy node: Int, _ salt: Int = 0) -> GrepvineKey {
+        let keys = (salt * 10_000..<(salt + 1) * 10_000).lazy.map { GrepvineKey("key-\($0)") }
         guard let key = keys.first(where: { Int(Partition(of: $0).number) % nodes.count == node })
         else { preconditionFailure("none of 10,000 keys is owned by node \(node)") }
         return key
@@ -70,32 +70,34 @@ struct FakeCluster {
             .repair, .chaos, .health, .changes, .changesNext, .changesCancel, .statistics,
             .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access, .systemRecord,
             .commands, .subscription:
-            .failure(Failure(.badRequest, "not here"))
+            .failure(GrepvineFailure(.badRequest, "not here"))
         }
     }
 
-    static let version = Version(clock: HybridTimestamp(rawValue: 77), origin: 7)
-    static let receipt = WriteReceipt(version: version, acks: 1, owners: 1)
+    static let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 77), origin: 7)
+    static let receipt = GrepvineWriteReceipt(version: version, acks: 1, owners: 1)
 
-    static func entry(_ text: String) -> Entry {
-        Entry(
+    static func entry(_ text: String) -> GrepvineEntry {
+        GrepvineEntry(
             value: Array(text.utf8), contentType: .text, version: version, expiry: nil,
             mayBeStale: false)
     }
 
     /// Returns an address without a listener: the system never assigns port 1.
-    static func deadAddress() -> Address { Address(host: FakeNode.unusedHost(), port: 1) }
+    static func deadAddress() -> GrepvineAddress {
+        GrepvineAddress(host: FakeNode.unusedHost(), port: 1)
+    }
 }
 
-extension ClientConfiguration {
+extension GrepvineClientConfiguration {
     /// Returns a configuration in which a slow machine causes no timeout, hedge or failover.
-    static func untimed(seeds: [Address], cluster: String? = nil) -> Self {
+    static func untimed(seeds: [GrepvineAddress], cluster: String? = nil) -> Self {
         var configuration = Self(seeds: seeds, cluster: cluster)
         configuration.extendTimeouts()
         return configuration
     }
 
-    static func untimed(proxy: Address) -> Self {
+    static func untimed(proxy: GrepvineAddress) -> Self {
         var configuration = Self(proxy: proxy)
         configuration.extendTimeouts()
         return configuration
@@ -129,13 +131,13 @@ extension FakeNode {
     }
 }
 
-/// Returns the `Failure` that `body` throws, or nil if it throws none.
-func thrown<Value>(_ body: () async throws -> Value) async -> Failure? {
+/// Returns the `GrepvineFailure` that `body` throws, or nil if it throws none.
+func thrown<Value>(_ body: () async throws -> Value) async -> GrepvineFailure? {
     do {
         _ = try await body()
         return nil
     } catch {
-        return error as? Failure
+        return error as? GrepvineFailure
     }
 }
 

@@ -17,7 +17,7 @@ final class FakeNode: @unchecked Sendable {
     /// A replica read or write received from a client that acts as its own coordinator.
     struct OwnerFrame: Sendable {
         enum Body: Hashable, Sendable {
-            case read(Key, wantsValue: Bool)
+            case read(GrepvineKey, wantsValue: Bool)
             case write(Record)
         }
 
@@ -49,7 +49,7 @@ final class FakeNode: @unchecked Sendable {
     enum HandshakeBehaviour {
         case welcome(
             version: UInt16 = ProtocolVersion.supported.upperBound, keepsAllInMemory: Bool = false)
-        case reject(Failure)
+        case reject(GrepvineFailure)
         case raw([UInt8])
         case noReply
     }
@@ -65,7 +65,7 @@ final class FakeNode: @unchecked Sendable {
 
     let id: NodeID
     let name: String
-    let address: Address
+    let address: GrepvineAddress
     let hellos = Journal<HandshakeHello>()
     let requests = Journal<ReceivedRequest>()
     let ownerFrames = Journal<OwnerFrame>()
@@ -111,7 +111,7 @@ final class FakeNode: @unchecked Sendable {
         name = "n\(number)"
         self.cluster = cluster
         self.clusterID = clusterID
-        let listener = try Listener(Address(host: host, port: 0))
+        let listener = try Listener(GrepvineAddress(host: host, port: 0))
         self.listener = listener
         address = listener.local.address
         wakeup = try Wakeup()
@@ -263,7 +263,7 @@ final class FakeNode: @unchecked Sendable {
         switch FrameKind(rawValue: header.kind) {
         case .read:
             guard let (wantsValue, key) = ReadMessage.decode(body) else { return nil }
-            let body = OwnerFrame.Body.read(Key(Array(key)), wantsValue: wantsValue)
+            let body = OwnerFrame.Body.read(GrepvineKey(Array(key)), wantsValue: wantsValue)
             return OwnerFrame(connection: token, header: header, body: body)
         case .write:
             guard let (message, bytes) = WriteMessage.decode(body), message.expected == nil,
@@ -285,7 +285,7 @@ final class FakeNode: @unchecked Sendable {
             items.append((id, .write(record)))
         }
         while kind != .writeBatch, let (id, key) = reader.nextKey() {
-            items.append((id, .read(Key(Array(key)), wantsValue: kind == .readBatch)))
+            items.append((id, .read(GrepvineKey(Array(key)), wantsValue: kind == .readBatch)))
         }
         guard reader.isAtEnd else { return close(token) }
         batches.add(items.count)

@@ -99,7 +99,7 @@ extension FanOutTests {
             // The owners return only versions older than the session's own write.
             let written = try await session.set(Self.key, "mine", consistency: .quorum)
             for node in cluster.nodes {
-                node.onRequest { _ in .reply(.failure(Failure(.stale, "nobody has it"))) }
+                node.onRequest { _ in .reply(.failure(GrepvineFailure(.stale, "nobody has it"))) }
             }
             let failure = await thrown { try await session.get(Self.key) }
             #expect(failure?.code == .stale)

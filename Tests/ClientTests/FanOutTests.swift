@@ -5,10 +5,10 @@ import Testing
 /// Tests a client that acts as its own coordinator, against three scripted owners.
 @Suite("Fan-out", .timeLimit(.minutes(5)))
 struct FanOutTests {
-    static let key = Key("grape")
+    static let key = GrepvineKey("grape")
 
-    static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: clock), origin: 5)
+    static func version(_ clock: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 5)
     }
 
     static func readReply(_ clock: UInt64, _ value: String, withValue: Bool) -> ReplicaReadReply {
@@ -31,7 +31,7 @@ struct FanOutTests {
     func withOwners(
         greeting: FakeNode.HandshakeBehaviour = .welcome(), hedges: Bool = false,
         ownerTimeout: Duration = .seconds(240), maxInFlight: Int = 1024,
-        _ body: (Client, FakeCluster) async throws -> Void
+        _ body: (GrepvineClient, FakeCluster) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
@@ -39,7 +39,7 @@ struct FanOutTests {
             node.onHello(greeting)
             node.onOwnerFrame(Self.owner(10, "purple"))
         }
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         (configuration.hedgesReads, configuration.ownerTimeout) = (hedges, ownerTimeout)
         configuration.maxInFlight = maxInFlight
         try await withClient(configuration) { client in
@@ -125,7 +125,7 @@ struct FanOutTests {
             #expect(receipt == FakeCluster.receipt)
             guard case .set(_, _, _, _, _, let retried)? = coordinatedRequests(cluster).first,
                 case .write(let attempt)? = frames(ownersInOrder(cluster)[0]).first?.body
-            else { throw Failure(.badResponse, "the write was not retried") }
+            else { throw GrepvineFailure(.badResponse, "the write was not retried") }
             #expect(retried == attempt.version)
         }
     }
@@ -134,7 +134,7 @@ struct FanOutTests {
     func batches() async throws {
         try await withOwners { client, cluster in
             for node in cluster.nodes { node.onOwnerFrame { _ in .read(.absent()) } }
-            let keys = (0..<1000).map { Key("key-\($0)") }
+            let keys = (0..<1000).map { GrepvineKey("key-\($0)") }
             let sizes = { cluster.nodes.flatMap(\.batches.all) }
             // Repeat, because scheduling determines how many calls one loop iteration batches.
             while sizes().max() ?? 0 < 2 {
@@ -193,7 +193,7 @@ struct FanOutTests {
                     guard case .set(_, _, _, _, _, _?) = exchange.request else {
                         return .reply(.written(FakeCluster.receipt))
                     }
-                    return .reply(.failure(Failure(.conflict, "it never took effect")))
+                    return .reply(.failure(GrepvineFailure(.conflict, "it never took effect")))
                 }
             }
             let receipt = try await client.set(Self.key, [1], consistency: .quorum)
@@ -209,7 +209,7 @@ struct FanOutTests {
                 node.onOwnerFrame { _ in .write(.overloaded) }
             }
             for node in cluster.nodes {
-                node.onRequest { _ in .reply(.failure(Failure(.unavailable, "too few"))) }
+                node.onRequest { _ in .reply(.failure(GrepvineFailure(.unavailable, "too few"))) }
             }
             let failure = await thrown {
                 try await client.set(Self.key, [1], consistency: .quorum)
@@ -224,7 +224,7 @@ struct FanOutTests {
         try await withOwners { client, cluster in
             for node in cluster.nodes {
                 node.onOwnerFrame { _ in .write(.refused(.tooLarge)) }
-                node.onRequest { _ in .reply(.failure(Failure(.tooLarge, "9 bytes"))) }
+                node.onRequest { _ in .reply(.failure(GrepvineFailure(.tooLarge, "9 bytes"))) }
             }
             let failure = await thrown {
                 try await client.set(Self.key, [1], consistency: .quorum)

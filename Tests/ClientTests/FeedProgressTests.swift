@@ -4,14 +4,16 @@ import Testing
 
 extension ChangeEvent {
     /// Returns a change whose version has this wall time in milliseconds.
-    static func of(_ key: Key, _ time: Int64, _ kind: GrepvineChange.Kind = .set) -> ChangeEvent {
+    static func of(_ key: GrepvineKey, _ time: Int64, _ kind: GrepvineChange.Kind = .set)
+        -> ChangeEvent
+    {
         .change(GrepvineChange(key: key, version: .at(time), kind: kind))
     }
 }
 
-extension Version {
-    fileprivate static func at(_ time: Int64) -> Version {
-        Version(clock: HybridTimestamp(WallTime(milliseconds: time)), origin: 2)
+extension GrepvineVersion {
+    fileprivate static func at(_ time: Int64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(GrepvineTime(milliseconds: time)), origin: 2)
     }
 }
 
@@ -25,15 +27,15 @@ extension ChangeBatch {
 
 @Suite("Progress and failover of a feed")
 struct FeedProgressTests {
-    private let nodeA = Address(host: "a", port: 1)
-    private let nodeB = Address(host: "b", port: 1)
-    private let lost = Failure(.disconnected, "lost")
+    private let nodeA = GrepvineAddress(host: "a", port: 1)
+    private let nodeB = GrepvineAddress(host: "b", port: 1)
+    private let lost = GrepvineFailure(.disconnected, "lost")
 
     private func admitted(
         _ events: [ChangeEvent], _ cursor: String?, by progress: inout FeedProgress
     ) -> [ChangeEvent] {
         var batch = ChangeBatch.of(events, cursor)
-        _ = progress.advance(past: &batch, at: WallTime(milliseconds: 1_000_000))
+        _ = progress.advance(past: &batch, at: GrepvineTime(milliseconds: 1_000_000))
         return batch.events
     }
 
@@ -56,7 +58,7 @@ struct FeedProgressTests {
             DeliveredVersions.maxKeysPerGeneration,
             DeliveredVersions.maxKeyBytesPerGeneration / keyLength + 1)
         let padding = [UInt8](repeating: 0, count: keyLength)
-        let keys = (0..<2 * generation + 1).map { Key(Array("\($0)".utf8) + padding) }
+        let keys = (0..<2 * generation + 1).map { GrepvineKey(Array("\($0)".utf8) + padding) }
         for key in keys { _ = table.insert(key, .at(1), isGone: false) }
         #expect(table.count == generation + 1)
         table.beginStream()
@@ -123,7 +125,7 @@ struct FeedProgressTests {
     @Test("a feed that no node has served is tried three times, on each node in turn")
     func initialAttempts() {
         var failover = FeedFailover(retryFor: .seconds(60))
-        var (retries, avoided) = ([Bool](), [[Address]]())
+        var (retries, avoided) = ([Bool](), [[GrepvineAddress]]())
         for node in [nodeA, nodeB, nil, nodeA] {
             retries.append(failover.retries(after: lost, from: node, at: .start))
             avoided.append(failover.avoided)

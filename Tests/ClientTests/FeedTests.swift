@@ -56,7 +56,7 @@ struct FeedTests {
         defer { cluster.stop() }
         let gap = ChangeEvent.gap(GrepvineGap(reason: .trimmed, partitions: 3))
         serve(cluster, [batch([], "c0"), batch([.of("a", 1), gap, .of("b", 2, .delete)], "c1")])
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks = hooks.all
         try await withClient(configuration) { client in
             let text = try await read(client.changes(prefix: "p"), through: "c1")
@@ -72,7 +72,7 @@ struct FeedTests {
         let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
         defer { cluster.stop() }
         let faults: [FakeNode.Reaction] = [
-            .close, .hold, .reply(.failure(Failure(.unavailable, "shutting down"))),
+            .close, .hold, .reply(.failure(GrepvineFailure(.unavailable, "shutting down"))),
         ]
         let requests = serve(
             cluster,
@@ -80,7 +80,7 @@ struct FeedTests {
                 batch([.of("a", 2)], "c1"), faults[fault],
                 batch([.of("a", 1), .of("a", 2), .of("b", 1)], "c2"),
             ])
-        var configuration = ClientConfiguration.untimed(seeds: [cluster.seeds[0]])
+        var configuration = GrepvineClientConfiguration.untimed(seeds: [cluster.seeds[0]])
         configuration.hooks = hooks.all
         if fault == 1 { configuration.timeout = .seconds(2) }
         try await withClient(configuration) { client in
@@ -113,11 +113,14 @@ struct FeedTests {
 
     @Test(
         "a failure that another node would repeat ends the feed",
-        arguments: [Failure.Code.badCursor, .permissionDenied, .unauthenticated, .notEnabled])
-    func fatalFailure(_ code: Failure.Code) async throws {
+        arguments: [
+            GrepvineFailure.Code.badCursor, .permissionDenied, .unauthenticated, .notEnabled,
+        ])
+    func fatalFailure(_ code: GrepvineFailure.Code) async throws {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
-        let requests = serve(cluster, [batch([], "c0"), .reply(.failure(Failure(code, "no")))])
+        let requests = serve(
+            cluster, [batch([], "c0"), .reply(.failure(GrepvineFailure(code, "no")))])
         try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var iterator = client.changes().makeAsyncIterator()
             _ = try await iterator.next()
@@ -181,8 +184,8 @@ struct FeedTests {
 
     @Test("a query that no node could decode is refused with the reason")
     func tooLarge() async {
-        let client = Client(ClientConfiguration(seeds: []))
-        let feed = client.changes(prefix: String(repeating: "p", count: Key.maxLength + 1))
+        let client = GrepvineClient(GrepvineClientConfiguration(seeds: []))
+        let feed = client.changes(prefix: String(repeating: "p", count: GrepvineKey.maxLength + 1))
         #expect(await thrown { try await feed.collected() }?.code == .tooLarge)
         var query = GrepQuery("x")
         query.filter.globs = Array(repeating: "*", count: 65)
@@ -194,7 +197,7 @@ struct FeedTests {
     func followedLimit() async {
         var query = GrepQuery("x")
         query.limit = 1
-        let feed = Client(ClientConfiguration(seeds: [])).follow(query)
+        let feed = GrepvineClient(GrepvineClientConfiguration(seeds: [])).follow(query)
         #expect(await thrown { try await feed.collected() }?.code == .badRequest)
     }
 }

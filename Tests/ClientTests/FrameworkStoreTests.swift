@@ -6,8 +6,8 @@ import Testing
 /// folder.
 @Suite("Stores for web frameworks", .timeLimit(.minutes(5)))
 struct FrameworkStoreTests {
-    private func withNode(_ body: (Client) async throws -> Void) async throws {
-        var configuration = ServerConfiguration()
+    private func withNode(_ body: (GrepvineClient) async throws -> Void) async throws {
+        var configuration = GrepvineServerConfiguration()
         configuration.listenHost = FakeNode.unusedHost()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         try await withServer(configuration) { server in

@@ -8,7 +8,7 @@ struct GrepTests {
     /// summary.
     private static func batch(_ number: Int, of count: Int) -> GrepBatch {
         let hits = [2 * number, 2 * number + 1].map {
-            DocumentHit(key: Key("doc-\($0)"), version: FakeCluster.version, matchingLines: $0)
+            GrepHit(key: GrepvineKey("doc-\($0)"), version: FakeCluster.version, matchingLines: $0)
         }
         var summary = GrepSummary()
         summary.documentsSearched = 99
@@ -106,7 +106,9 @@ struct GrepTests {
         let queries = cluster.nodes[0].dataRequests.compactMap { request in
             if case .grep(let query) = request { query } else { nil }
         }
-        let seen = ["doc-1", "doc-0"].map { GrepQuery.KeyVersion(Key($0), FakeCluster.version) }
+        let seen = ["doc-1", "doc-0"].map {
+            GrepQuery.KeyVersion(GrepvineKey($0), FakeCluster.version)
+        }
         #expect(queries.map(\.atLeast) == [[], seen])
     }
 
@@ -118,12 +120,12 @@ struct GrepTests {
             var query = GrepQuery("x")
             query.atLeast = [.init("", FakeCluster.version)]
             await #expect { for try await _ in client.grep(query) {} } throws: {
-                ($0 as? Failure)?.message.contains("the key is empty") == true
+                ($0 as? GrepvineFailure)?.message.contains("the key is empty") == true
             }
             query.atLeast = Array(
                 repeating: .init("k", FakeCluster.version), count: GrepQuery.maxKeyVersions + 1)
             await #expect { for try await _ in client.grep(query) {} } throws: {
-                ($0 as? Failure)?.code == .tooLarge
+                ($0 as? GrepvineFailure)?.code == .tooLarge
             }
         }
         #expect(cluster.nodes[0].dataRequests.isEmpty)
@@ -205,7 +207,7 @@ struct GrepTests {
     func badPattern() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let nodeFailure = Failure(.badPattern, "a ( has no )")
+        let nodeFailure = GrepvineFailure(.badPattern, "a ( has no )")
         cluster.nodes[0].onRequest { _ in .reply(.failure(nodeFailure)) }
         try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var events = client.grep(GrepQuery("(")).makeAsyncIterator()
@@ -213,7 +215,7 @@ struct GrepTests {
                 _ = try await events.next()
                 Issue.record("expected a failure")
             } catch {
-                #expect(error as? Failure == nodeFailure)
+                #expect(error as? GrepvineFailure == nodeFailure)
             }
             let after = try await events.next()
             #expect(after == nil)

@@ -10,11 +10,11 @@ struct HookTests {
     /// the reports that were queued meanwhile.
     private func observe(
         _ cluster: FakeCluster, _ hooks: RecordingHooks,
-        configure: (inout ClientConfiguration) -> Void = { _ in },
-        _ body: (Client) async throws -> Void
+        configure: (inout GrepvineClientConfiguration) -> Void = { _ in },
+        _ body: (GrepvineClient) async throws -> Void
     ) async throws {
         defer { cluster.stop() }
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks = hooks.all
         configure(&configuration)
         try await withClient(configuration) { client in
@@ -42,7 +42,7 @@ struct HookTests {
     func errors() async throws {
         let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
         cluster.onData {
-            .reply(.failure(Failure(.init(rawValue: "code-\($0.header.requestID)"), "")))
+            .reply(.failure(GrepvineFailure(.init(rawValue: "code-\($0.header.requestID)"), "")))
         }
         try await observe(cluster, hooks) { client in
             _ = try? await client.get("")
@@ -93,7 +93,7 @@ struct HookTests {
     @Test("repeated rejections give one warning, which does not repeat the credentials")
     func rejection() async throws {
         let (cluster, hooks) = (try FakeCluster(1), RecordingHooks(minimum: .info))
-        cluster.nodes[0].onHello(.reject(Failure(.unauthenticated, "hunter2 is wrong")))
+        cluster.nodes[0].onHello(.reject(GrepvineFailure(.unauthenticated, "hunter2 is wrong")))
         try await observe(cluster, hooks) {
             $0.credentials = .token("hunter2")
             ($0.minBackoff, $0.maxBackoff) = (.microseconds(1), .microseconds(1))
@@ -111,7 +111,7 @@ struct HookTests {
         let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
         defer { cluster.stop() }
         let (release, entered) = (try Wakeup(), Journal<Void>())
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks.logger = GrepvineClosureLogger { event in
             entered.add(())
             if event.name == "connected", let poller = try? Poller(capacity: 1) {

@@ -15,7 +15,8 @@ struct HostileNodeTests {
                     ours: "red", oursID: nil, theirs: "blue", theirsID: nil
                 )
                 .failure))
-        let configuration = ClientConfiguration.untimed(seeds: [node.address], cluster: "blue")
+        let configuration = GrepvineClientConfiguration.untimed(
+            seeds: [node.address], cluster: "blue")
         try await withClient(configuration) { client in
             let failure = await thrown { try await client.get("k") }
             #expect(failure?.code == .wrongCluster)
@@ -31,7 +32,8 @@ struct HostileNodeTests {
     func rejectedByClient() async throws {
         let node = try FakeNode(1, cluster: "red")
         defer { node.stop() }
-        let configuration = ClientConfiguration.untimed(seeds: [node.address], cluster: "blue")
+        let configuration = GrepvineClientConfiguration.untimed(
+            seeds: [node.address], cluster: "blue")
         try await withClient(configuration) { client in
             let failure = await thrown { try await client.set("k", "v") }
             #expect(failure?.code == .wrongCluster)
@@ -118,7 +120,7 @@ struct HostileNodeTests {
             cluster.stop()
         }
         mute.onHello(.noReply)
-        var configuration = ClientConfiguration(seeds: [mute.address, cluster.seeds[0]])
+        var configuration = GrepvineClientConfiguration(seeds: [mute.address, cluster.seeds[0]])
         configuration.timeout = .seconds(120)
         configuration.connectTimeout = .seconds(1)
         try await withClient(configuration) { client in
@@ -148,7 +150,7 @@ struct HostileNodeTests {
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
             case .topology: .reply(.topology(topology))
-            default: .reply(.failure(Failure(.notOwner, "not me", epoch: .max)))
+            default: .reply(.failure(GrepvineFailure(.notOwner, "not me", epoch: .max)))
             }
         }
         try await withClient(.untimed(seeds: cluster.seeds)) { client in

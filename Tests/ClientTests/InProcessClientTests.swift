@@ -9,7 +9,7 @@ import Testing
 @Suite("In-process client", .long, .timeLimit(.minutes(5)))
 struct InProcessClientTests {
     /// The bytes that a node has received from its in-process clients.
-    private func pipedBytes(_ server: Server) async throws -> Int {
+    private func pipedBytes(_ server: GrepvineServer) async throws -> Int {
         try await server.perform { server, result in
             let counts = server.inProcessSessions.values.map(\.connection.bytesReceived)
             result.resume(returning: Int(counts.reduce(0, +)))
@@ -19,8 +19,9 @@ struct InProcessClientTests {
     /// Returns whether one of many reads is served without a request. A single one may find the
     /// event loop at work.
     private func isReadDirectly(
-        _ key: Key, _ level: Consistency = .one, atLeast: Version? = nil, by client: Client,
-        _ server: Server, attempts: Int = 2000
+        _ key: GrepvineKey, _ level: GrepvineConsistency = .one, atLeast: GrepvineVersion? = nil,
+        by client: GrepvineClient,
+        _ server: GrepvineServer, attempts: Int = 2000
     ) async throws -> Bool {
         let id: UInt64? = try await server.perform {
             $1.resume(returning: $0.inProcessSessions.keys.max())
@@ -50,7 +51,7 @@ struct InProcessClientTests {
             #expect(reply?.value == large)
             #expect(try await client.increment("count") == 1)
             try await client.set("text", "a needle")
-            var hits: [Key] = []
+            var hits: [GrepvineKey] = []
             for try await case .hit(let hit) in client.grep(GrepQuery("needle")) {
                 hits.append(hit.key)
             }

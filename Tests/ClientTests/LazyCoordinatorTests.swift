@@ -8,19 +8,21 @@ import Testing
 /// Compares the client's lazy coordinators with coordinators that see every event themselves.
 @Suite("Lazy coordinators", .long)
 struct LazyCoordinatorTests {
-    private static let key = Key("key")
-    private static let old = Version(clock: HybridTimestamp(rawValue: 10), origin: 2)
-    private static let new = Version(clock: HybridTimestamp(rawValue: 20), origin: 2)
+    private static let key = GrepvineKey("key")
+    private static let old = GrepvineVersion(clock: HybridTimestamp(rawValue: 10), origin: 2)
+    private static let new = GrepvineVersion(clock: HybridTimestamp(rawValue: 20), origin: 2)
 
     private static func owners(using random: inout SeededGenerator) -> [NodeID] {
         (1...UInt64.random(in: 1...5, using: &random)).map { NodeID(high: 0, low: $0) }
     }
 
-    private static func value(_ version: Version, of key: Key?, isRecovering: Bool = false)
+    private static func value(
+        _ version: GrepvineVersion, of key: GrepvineKey?, isRecovering: Bool = false
+    )
         -> ReplicaReadReply
     {
         let record = key.map {
-            Record(key: $0, version: version, expiry: WallTime(milliseconds: 5), value: [1])
+            Record(key: $0, version: version, expiry: GrepvineTime(milliseconds: 5), value: [1])
         }
         return ReplicaReadReply(
             version: version, state: .value, record: record, isRecovering: isRecovering)
@@ -56,13 +58,15 @@ struct LazyCoordinatorTests {
 
     @Test(
         "a lazy read takes the same steps as a read coordinator",
-        arguments: [Consistency.one, .quorum, .all])
-    func reads(_ level: Consistency) throws {
+        arguments: [GrepvineConsistency.one, .quorum, .all])
+    func reads(_ level: GrepvineConsistency) throws {
         var random = SeededGenerator(seed: 1)
         for _ in 0..<3000 { try compareRead(at: level, using: &random) }
     }
 
-    private func compareRead(at level: Consistency, using random: inout SeededGenerator) throws {
+    private func compareRead(at level: GrepvineConsistency, using random: inout SeededGenerator)
+        throws
+    {
         let owners = Self.owners(using: &random)
         let atLeast = random.next() % 8 == 0 ? Self.new : .zero
         var lazy = LazyReadCoordinator(Self.key, owners: owners, level: level, atLeast: atLeast)
@@ -105,8 +109,8 @@ struct LazyCoordinatorTests {
 
     @Test(
         "a lazy write takes the same steps as a write coordinator",
-        arguments: [Consistency.quorum, .all])
-    func writes(_ level: Consistency) throws {
+        arguments: [GrepvineConsistency.quorum, .all])
+    func writes(_ level: GrepvineConsistency) throws {
         let others: [WriteCoordinator.Reply] = [
             .acceptedWhileRecovering, .superseded(Self.new), .supersededMayHaveHeld(Self.new),
             .belowHorizon(Self.new.clock, wasNeverHeld: true), .notOwner(epoch: 2), .overloaded,

@@ -26,12 +26,12 @@ struct LeaseTests {
     /// Runs `body` with a client of one node, whose reaction depends on the step of the lease.
     private func withNode(
         _ react: @escaping @Sendable (Step) -> FakeNode.Reaction,
-        _ body: (Client, FakeNode) async throws -> Void
+        _ body: (GrepvineClient, FakeNode) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.onData { react(Self.step($0)) }
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.timeout = .seconds(600)
         try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
     }
@@ -73,7 +73,7 @@ struct LeaseTests {
                 guard step == .renew else { return .reply(Self.granted(step)) }
                 renewals.add(())
                 guard renewals.all.count == 1 else { return .reply(Self.granted(step)) }
-                return .reply(.failure(Failure(.unavailable, "no majority")))
+                return .reply(.failure(GrepvineFailure(.unavailable, "no majority")))
             }
             var wasCancelled: Bool?
             try await withNode(react) { client, _ in
@@ -106,7 +106,7 @@ struct LeaseTests {
 
     @Test("a lease is released when the outcome of acquiring it is unknown")
     func indefiniteAcquire() async throws {
-        let unknown = Response.failure(Failure(.timedOut, "no majority", isDefinite: false))
+        let unknown = Response.failure(GrepvineFailure(.timedOut, "no majority", isDefinite: false))
         let react: @Sendable (Step) -> FakeNode.Reaction = {
             .reply($0 == .acquire ? unknown : Self.granted($0))
         }
@@ -187,7 +187,7 @@ struct LeaseTests {
 
     @Test("a release that fails is sent once more")
     func repeatedRelease() async throws {
-        let unknown = Response.failure(Failure(.timedOut, "no majority", isDefinite: false))
+        let unknown = Response.failure(GrepvineFailure(.timedOut, "no majority", isDefinite: false))
         let react: @Sendable (Step) -> FakeNode.Reaction = {
             .reply($0 == .release ? unknown : Self.granted($0))
         }

@@ -5,7 +5,8 @@ import Testing
 struct LifecycleTests {
     @Test("a call on a client that is never started fails and suggests withClient")
     func notRunning() async {
-        let client = Client(ClientConfiguration(seeds: [Address(host: "127.0.0.1", port: 1)]))
+        let client = GrepvineClient(
+            GrepvineClientConfiguration(seeds: [GrepvineAddress(host: "127.0.0.1", port: 1)]))
         let failure = await thrown { try await client.get("k", timeout: .milliseconds(20)) }
         #expect(failure?.code == .notRunning)
         #expect(failure?.isDefinite == true)
@@ -14,7 +15,8 @@ struct LifecycleTests {
 
     @Test("calls and start() fail immediately after shutdown")
     func ended() async throws {
-        let client = Client(ClientConfiguration(seeds: [Address(host: "127.0.0.1", port: 1)]))
+        let client = GrepvineClient(
+            GrepvineClientConfiguration(seeds: [GrepvineAddress(host: "127.0.0.1", port: 1)]))
         try client.start()
         await client.shutdown()
         let call = await thrown { try await client.get("k") }
@@ -27,7 +29,7 @@ struct LifecycleTests {
     func run() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let client = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
+        let client = GrepvineClient(GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         try client.start()
         let running = Task { await thrown { try await client.run() } }
         try await client.set("k", "v")
@@ -43,7 +45,7 @@ struct LifecycleTests {
     func secondRun() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let client = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
+        let client = GrepvineClient(GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         try client.start()
         // Either task may be the one that runs second.
         let runs = (0..<2).map { _ in Task { await thrown { try await client.run() } } }
@@ -63,7 +65,7 @@ struct LifecycleTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        let client = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
+        let client = GrepvineClient(GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         try client.start()
         async let read = thrown { try await client.get("k") }
         async let write = thrown { try await client.set("k", "v") }
@@ -80,7 +82,8 @@ struct LifecycleTests {
     func released() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        var client: Client? = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
+        var client: GrepvineClient? = GrepvineClient(
+            GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         try client?.start()
         try await client?.set("k", "v")
         client = nil
@@ -103,17 +106,19 @@ struct LifecycleTests {
 
     @Test("start() rejects an invalid configuration")
     func badConfiguration() async {
-        var configurations = [ClientConfiguration(seeds: [])]
+        var configurations = [GrepvineClientConfiguration(seeds: [])]
         for change in [
             { $0.maxInFlight = 0 }, { $0.maxFrame = 1 }, { $0.connectTimeout = .zero },
             { $0.maxBackoff = .zero },
-        ] as [(inout ClientConfiguration) -> Void] {
-            var configuration = ClientConfiguration(seeds: [Address(host: "h", port: 1)])
+        ] as [(inout GrepvineClientConfiguration) -> Void] {
+            var configuration = GrepvineClientConfiguration(seeds: [
+                GrepvineAddress(host: "h", port: 1)
+            ])
             change(&configuration)
             configurations.append(configuration)
         }
         for configuration in configurations {
-            let failure = await thrown { try Client(configuration).start() }
+            let failure = await thrown { try GrepvineClient(configuration).start() }
             #expect(failure?.code == .badConfiguration)
         }
     }
@@ -122,7 +127,7 @@ struct LifecycleTests {
     func callBeforeRun(_: Int) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let client = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
+        let client = GrepvineClient(GrepvineClientConfiguration.untimed(seeds: cluster.seeds))
         let running = Task { try await client.run() }
         defer { running.cancel() }
         #expect(try await client.get("k", timeout: .seconds(600))?.text == "n1")

@@ -5,10 +5,11 @@ import Testing
 @Suite("Avoiding hung and suspected nodes", .timeLimit(.minutes(5)))
 struct LivenessTests {
     /// Runs `body` with a client of three owners, whose calls do not time out.
-    private func withOwners(_ body: (Client, FakeCluster) async throws -> Void) async throws {
+    private func withOwners(_ body: (GrepvineClient, FakeCluster) async throws -> Void) async throws
+    {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration(seeds: cluster.seeds)
         (configuration.timeout, configuration.connectTimeout) = (.seconds(600), .seconds(600))
         try await withClient(configuration) { try await body($0, cluster) }
     }

@@ -50,7 +50,7 @@ struct NamespaceTests {
             let narrow = try await users.grep(GrepQuery("name", keyPrefix: "b")).hits.collected()
             #expect(narrow.map(\.key.text) == ["users/b1"] && users.id(of: "user") == nil)
 
-            try await client.set(Key("users/".utf8 + [0xfe]), "binary")
+            try await client.set(GrepvineKey("users/".utf8 + [0xfe]), "binary")
             let error = await thrown { try await users.keys().collected() }
             #expect(error?.code == .badValue)
         }
@@ -63,7 +63,7 @@ struct NamespaceTests {
             let receipt = try await session.set("k", json: ada)
             #expect(try await session.get("k", as: User.self) == ada)
             let clock = HybridTimestamp(rawValue: receipt.version.clock.rawValue + 1)
-            session.record(Version(clock: clock, origin: 1), of: "k")
+            session.record(GrepvineVersion(clock: clock, origin: 1), of: "k")
             let error = await thrown { try await session.get("k", as: User.self) }
             #expect(error?.code == .stale)
         }
@@ -79,7 +79,7 @@ struct NamespaceTests {
             } else if let reason {
                 (summary.missing, summary.reasons) = ([Partition(of: "d")], [reason])
             }
-            let keys: [Key] = query.cursor == nil ? ["a", "b"] : ["c"]
+            let keys: [GrepvineKey] = query.cursor == nil ? ["a", "b"] : ["c"]
             let hits = keys.map { GrepHit(key: $0, version: FakeCluster.version, matchingLines: 0) }
             return .reply(.hits(GrepBatch(stream: 1, hits: HitList(hits), summary: summary)))
         }
@@ -100,15 +100,15 @@ struct NamespaceTests {
     @Test(
         "an incomplete listing or sequence of hits throws",
         arguments: [
-            (GrepSummary.IncompleteReason.unreachable, Failure.Code.unavailable),
+            (GrepSummary.IncompleteReason.unreachable, GrepvineFailure.Code.unavailable),
             (.deadline, .timedOut), (.unreadable, .badValue), (.groups, .tooLarge),
         ])
-    func incomplete(reason: GrepSummary.IncompleteReason, code: Failure.Code) async throws {
+    func incomplete(reason: GrepSummary.IncompleteReason, code: GrepvineFailure.Code) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         servePages(cluster, reason: reason)
         try await withClient(.untimed(seeds: cluster.seeds)) { client in
-            var keys: [Key] = []
+            var keys: [GrepvineKey] = []
             let failure = await thrown { for try await key in client.keys() { keys.append(key) } }
             #expect(keys == ["a", "b"] && failure?.code == code)
             #expect(failure?.message.contains("1 of 1024 partitions") == true)

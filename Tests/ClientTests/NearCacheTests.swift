@@ -10,7 +10,7 @@ private func eventually(_ condition: () async throws -> Bool) async throws {
     while try await !condition() { try await Task.sleep(for: .milliseconds(2)) }
 }
 
-extension Client {
+extension GrepvineClient {
     /// Reads a key until the near cache answers, and returns the text of that hit.
     @discardableResult
     fileprivate func hit(_ key: String) async throws -> String? {
@@ -41,9 +41,9 @@ extension FakeNode {
 @Suite("The client's near cache (N1)", .timeLimit(.minutes(5)))
 struct NearCacheTests {
     private static func configuration(
-        _ seeds: [Address], maxStaleness: Duration = .seconds(600), prefixes: [String] = []
-    ) -> ClientConfiguration {
-        var configuration = ClientConfiguration.untimed(seeds: seeds)
+        _ seeds: [GrepvineAddress], maxStaleness: Duration = .seconds(600), prefixes: [String] = []
+    ) -> GrepvineClientConfiguration {
+        var configuration = GrepvineClientConfiguration.untimed(seeds: seeds)
         configuration.nearCache = .init(maxStaleness: maxStaleness, keyPrefixes: prefixes)
         return configuration
     }
@@ -59,7 +59,7 @@ struct NearCacheTests {
 
     private func withFakeNode(
         maxStaleness: Duration = .seconds(600), maxInFlight: Int = 1024,
-        _ body: (Client, FakeNode) async throws -> Void
+        _ body: (GrepvineClient, FakeNode) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -69,8 +69,8 @@ struct NearCacheTests {
         try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
     }
 
-    private func withNode(_ body: (Address) async throws -> Void) async throws {
-        var configuration = ServerConfiguration()
+    private func withNode(_ body: (GrepvineAddress) async throws -> Void) async throws {
+        var configuration = GrepvineServerConfiguration()
         (configuration.listenHost, configuration.port) = (FakeNode.unusedHost(), 0)
         (configuration.respPort, configuration.httpPort) = (nil, nil)
         try await withServer(configuration) { try await body($0.address) }
@@ -103,7 +103,7 @@ struct NearCacheTests {
                     ("1", { try await client.set("k", "1", consistency: .quorum) }),
                     ("2", { try await client.increment("k") }),
                     ("3", { try await client.update("k") { _ in Array("3".utf8) } }),
-                    (nil, { try await client.expire("k", at: WallTime(milliseconds: 1)) }),
+                    (nil, { try await client.expire("k", at: GrepvineTime(milliseconds: 1)) }),
                     ("4", { try await client.set("k", "4") }),
                     ("5", { try await client.set(["k": "5", "other": "6"]).throwIfFailed() }),
                     (nil, { try await client.delete("k") }),
@@ -127,12 +127,15 @@ struct NearCacheTests {
                 try await client.hit(key)
                 try await client.hit("in:absent")
                 let before = try #require(client.nearCacheStatistics)
-                #expect(try await client.get(Key(key))?.text == "7")
+                #expect(try await client.get(GrepvineKey(key))?.text == "7")
                 #expect(try await client.get(key.dropFirst(0), as: Int.self) == 7)
                 #expect(try await session.get(key)?.text == "7")
                 let namespace = client.namespace("in", of: Int.self)
                 #expect(try await namespace.get(String(key.dropFirst(3))) == 7)
-                #expect(try await Array(client.get([key, "in:absent", "out"]).keys) == [Key(key)])
+                #expect(
+                    try await Array(client.get([key, "in:absent", "out"]).keys) == [
+                        GrepvineKey(key)
+                    ])
                 #expect(try await client.get(key, consistency: .one)?.text == "7")
                 #expect(try await client.get("out") == nil)
                 let after = try #require(client.nearCacheStatistics)
@@ -213,7 +216,7 @@ struct NearCacheTests {
             if closes {
                 node.closeConnections()
             } else {
-                node.reply(poll, .failure(Failure(.permissionDenied, "no")))
+                node.reply(poll, .failure(GrepvineFailure(.permissionDenied, "no")))
             }
             try await eventually { client.nearCacheStatistics?.entries == 0 }
             try await client.hit("k")
@@ -240,8 +243,11 @@ struct NearCacheTests {
 
     @Test(
         "a covered key is written to a quorum, unless the call names a level",
-        arguments: [(Consistency.one, Consistency.quorum), (.localQuorum, .quorum), (.all, .all)])
-    func writeLevel(configured: Consistency, expected: Consistency) async throws {
+        arguments: [
+            (GrepvineConsistency.one, GrepvineConsistency.quorum), (.localQuorum, .quorum),
+            (.all, .all),
+        ])
+    func writeLevel(configured: GrepvineConsistency, expected: GrepvineConsistency) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.onData { _ in .reply(.written(FakeCluster.receipt)) }
@@ -270,7 +276,9 @@ struct NearCacheTests {
     func smallFrames() {
         var configuration = Self.configuration([FakeCluster.deadAddress()])
         configuration.maxFrame = 1 << 20
-        let failure = #expect(throws: Failure.self) { try Client(configuration).start() }
+        let failure = #expect(throws: GrepvineFailure.self) {
+            try GrepvineClient(configuration).start()
+        }
         #expect(failure?.code == .badConfiguration)
     }
 
@@ -279,9 +287,11 @@ struct NearCacheTests {
         for settings in [
             GrepvineNearCacheConfiguration(maxBytes: -1), .init(maxStaleness: .milliseconds(499)),
         ] {
-            var configuration = ClientConfiguration(seeds: [FakeCluster.deadAddress()])
+            var configuration = GrepvineClientConfiguration(seeds: [FakeCluster.deadAddress()])
             configuration.nearCache = settings
-            let failure = #expect(throws: Failure.self) { try Client(configuration).start() }
+            let failure = #expect(throws: GrepvineFailure.self) {
+                try GrepvineClient(configuration).start()
+            }
             #expect(failure?.code == .badConfiguration)
         }
     }

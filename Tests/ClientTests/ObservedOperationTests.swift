@@ -8,13 +8,14 @@ struct ObservedOperationTests {
 
     /// Runs `body` with an observed client of a real node.
     private func withNode(
-        nearCache: GrepvineNearCacheConfiguration? = nil, _ body: (Client) async throws -> Void
+        nearCache: GrepvineNearCacheConfiguration? = nil,
+        _ body: (GrepvineClient) async throws -> Void
     ) async throws {
-        var node = ServerConfiguration()
+        var node = GrepvineServerConfiguration()
         node.listenHost = FakeNode.unusedHost()
         (node.port, node.respPort, node.httpPort) = (0, nil, nil)
         try await withServer(node) { server in
-            var configuration = ClientConfiguration.untimed(seeds: [server.address])
+            var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
             (configuration.hooks, configuration.nearCache) = (hooks.all, nearCache)
             configuration.computesDuringOutage = false
             try await withClient(configuration, body)

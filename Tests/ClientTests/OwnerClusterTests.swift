@@ -9,7 +9,7 @@ import Testing
 struct OwnerClusterTests {
     /// Runs `body` with a client that is connected to all three nodes.
     private func withCluster(
-        maxValueSize: Int = 1000, _ body: (Client, GrepvineTestCluster) async throws -> Void
+        maxValueSize: Int = 1000, _ body: (GrepvineClient, GrepvineTestCluster) async throws -> Void
     ) async throws {
         try await withTestCluster {
             $0.node.limits.maxValueSize = maxValueSize
@@ -25,11 +25,11 @@ struct OwnerClusterTests {
     func roundTrip() async throws {
         try await withCluster { client, cluster in
             var origins: Set<UInt64> = []
-            var last = Version.zero
+            var last = GrepvineVersion.zero
             for number in 0..<60 {
-                let level: Consistency = number % 2 == 0 ? .quorum : .all
+                let level: GrepvineConsistency = number % 2 == 0 ? .quorum : .all
                 let receipt = try await client.set(
-                    Key("key-\(number)"), "value \(number)", consistency: level)
+                    GrepvineKey("key-\(number)"), "value \(number)", consistency: level)
                 #expect(receipt.owners == 3 && receipt.acks >= (level == .all ? 3 : 2))
                 #expect(receipt.version > last)
                 last = receipt.version
@@ -37,10 +37,10 @@ struct OwnerClusterTests {
             }
             // All versions have the same origin, so the client coordinated every write.
             #expect(origins.count == 1)
-            let other = ClientConfiguration(proxy: cluster.servers[2].address)
+            let other = GrepvineClientConfiguration(proxy: cluster.servers[2].address)
             try await withClient(other) { proxied in
                 for number in 0..<60 {
-                    let key = Key("key-\(number)")
+                    let key = GrepvineKey("key-\(number)")
                     let mine = try await client.get(key, consistency: .quorum)
                     let theirs = try await proxied.get(key, consistency: .quorum)
                     #expect(mine?.text == "value \(number)")
@@ -63,18 +63,18 @@ struct OwnerClusterTests {
     @Test("batched reads of small, large, deleted, expired and absent keys are each correct")
     func mixed() async throws {
         try await withCluster(maxValueSize: 1 << 20) { client, _ in
-            let keys = (0..<150).map { Key("key-\($0)") }
-            var expected: [Key: [UInt8]] = [:]
+            let keys = (0..<150).map { GrepvineKey("key-\($0)") }
+            var expected: [GrepvineKey: [UInt8]] = [:]
             for (number, key) in keys.enumerated() where number % 6 != 5 {
                 let size = [10, 60_000, 300_000, 10, 10][number % 6]
                 let value = [UInt8](repeating: UInt8(number), count: size)
-                let past = Expiration.at(SystemClock.wall() + .seconds(-10))
+                let past = GrepvineExpiration.at(SystemClock.wall() + .seconds(-10))
                 try await client.set(
                     key, value, expiration: number % 6 == 3 ? past : .never, consistency: .all)
                 if number % 6 == 4 { try await client.delete(key, consistency: .all) }
                 if number % 6 < 3 { expected[key] = value }
             }
-            for level in [Consistency.one, .quorum, .all] {
+            for level in [GrepvineConsistency.one, .quorum, .all] {
                 let found = try await client.get(keys, consistency: level, timeout: .seconds(60))
                 #expect(keys.filter { found[$0]?.value != expected[$0] } == [])
             }
@@ -84,9 +84,13 @@ struct OwnerClusterTests {
     @Test("a client cannot store a root record, a chunk or another internal record")
     func reservedTypes() async throws {
         try await withCluster(maxValueSize: 1 << 20) { client, _ in
-            for type in [ContentType.chunkedHash, .chunkedList, .chunk, .commit, .metadataRecord] {
+            for type in [
+                GrepvineContentType.chunkedHash, .chunkedList, .chunk, .commit, .metadataRecord,
+            ] {
                 // These take the three paths: through a node, batched and unbatched to the owners.
-                for (level, size) in [(Consistency.one, 1), (.quorum, 1), (.quorum, 200_000)] {
+                for (level, size) in [
+                    (GrepvineConsistency.one, 1), (.quorum, 1), (.quorum, 200_000),
+                ] {
                     let value = [UInt8](repeating: 9, count: size)
                     let failure = await thrown {
                         try await client.set("forged", value, contentType: type, consistency: level)
@@ -118,11 +122,12 @@ struct OwnerClusterTests {
     func oneStopped() async throws {
         try await withCluster { client, cluster in
             for number in 0..<30 {
-                try await client.set(Key("key-\(number)"), "old \(number)", consistency: .all)
+                try await client.set(
+                    GrepvineKey("key-\(number)"), "old \(number)", consistency: .all)
             }
             try await cluster.stop(1)
             for number in 0..<30 {
-                let key = Key("key-\(number)")
+                let key = GrepvineKey("key-\(number)")
                 let old = try await client.get(key, consistency: .quorum)?.text
                 #expect(old == "old \(number)")
                 let receipt = try await client.set(key, "new \(number)", consistency: .quorum)

@@ -6,7 +6,7 @@ import Testing
 struct PathTests {
     @Test("calls with a path read and change one member")
     func members() async throws {
-        var configuration = ServerConfiguration()
+        var configuration = GrepvineServerConfiguration()
         configuration.listenHost = FakeNode.unusedHost()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         try await withServer(configuration) { server in

@@ -19,7 +19,7 @@ struct RoutingTests {
     func namedSeed() async throws {
         let cluster = try FakeCluster(1, host: "127.0.0.1")
         defer { cluster.stop() }
-        let seed = Address(host: "localhost", port: cluster.nodes[0].address.port)
+        let seed = GrepvineAddress(host: "localhost", port: cluster.nodes[0].address.port)
         try await withClient(.untimed(seeds: [seed])) { client in
             let text = try await client.get("k")?.text
             #expect(text == "n1")
@@ -33,7 +33,7 @@ struct RoutingTests {
         let cluster = try FakeCluster(2, host: "127.0.0.1")
         defer { cluster.stop() }
         var members = cluster.nodes.map(\.member)
-        let stale = Address(host: "localhost", port: members[0].address.port)
+        let stale = GrepvineAddress(host: "localhost", port: members[0].address.port)
         members[1].address = stale
         let topology = try #require(
             Topology(
@@ -70,7 +70,9 @@ struct RoutingTests {
         try await withClient(.untimed(seeds: cluster.seeds)) { client in
             await withTaskGroup { group in
                 for index in 0..<50 {
-                    group.addTask { await thrown { try await client.get(Key("k\(index)")) } }
+                    group.addTask {
+                        await thrown { try await client.get(GrepvineKey("k\(index)")) }
+                    }
                 }
                 for await failure in group { #expect(failure == nil) }
             }
@@ -100,7 +102,7 @@ struct RoutingTests {
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
             case .topology: .reply(.topology(exchange.header.epoch < 1 ? old : new))
-            default: .reply(.failure(Failure(.notOwner, "moved", epoch: 2)))
+            default: .reply(.failure(GrepvineFailure(.notOwner, "moved", epoch: 2)))
             }
         }
         try await withClient(.untimed(seeds: [cluster.seeds[0]])) { client in
@@ -140,7 +142,7 @@ struct RoutingTests {
     func notReady() async throws {
         let cluster = try FakeCluster(2, replicas: 2)
         defer { cluster.stop() }
-        cluster.nodes[0].onRequest { _ in .reply(.failure(Failure(.notReady, "starting"))) }
+        cluster.nodes[0].onRequest { _ in .reply(.failure(GrepvineFailure(.notReady, "starting"))) }
         try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let key = cluster.key(ownedBy: 0)
             let text = try await client.get(key)?.text

@@ -30,7 +30,7 @@ struct SessionBatchTests {
             let session = client.session()
             let stored = try await client.set("k", "v").version
             let clock = HybridTimestamp(rawValue: stored.clock.rawValue + 1)
-            session.record(Version(clock: clock, origin: 1), of: "k")
+            session.record(GrepvineVersion(clock: clock, origin: 1), of: "k")
             #expect(await thrown { try await session.get(["other", "k"]) }?.code == .stale)
         }
     }

@@ -4,8 +4,8 @@ import Testing
 
 @Suite("Session version tracking (R4)")
 struct SessionVersionsTests {
-    private static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: clock), origin: 1)
+    private static func version(_ clock: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 1)
     }
 
     @Test("a session keeps the newest version of a key in any order of arrival")
@@ -20,7 +20,7 @@ struct SessionVersionsTests {
     private static func atLeastKeys(
         _ seen: SessionVersions, _ change: (inout GrepQuery) -> Void = { _ in }
     )
-        -> [Key]
+        -> [GrepvineKey]
     {
         var query = GrepQuery("x")
         change(&query)
@@ -32,9 +32,9 @@ struct SessionVersionsTests {
     func greps() {
         var seen = SessionVersions(capacity: 3)
         #expect(Self.atLeastKeys(seen) == [])
-        for key: Key in ["a/1", "a/2"] { seen.record(Self.version(1), of: key) }
+        for key: GrepvineKey in ["a/1", "a/2"] { seen.record(Self.version(1), of: key) }
         #expect(Self.atLeastKeys(seen) == ["a/2", "a/1"])
-        for key: Key in ["b/1", "b/2"] { seen.record(Self.version(2), of: key) }
+        for key: GrepvineKey in ["b/1", "b/2"] { seen.record(Self.version(2), of: key) }
         #expect(Self.atLeastKeys(seen) == ["b/2", "b/1", "a/2"])
         #expect(Self.atLeastKeys(seen) { $0.keyPrefix = Array("a/".utf8) } == ["a/2"])
         let own = GrepQuery.KeyVersion("own", Self.version(9))
@@ -44,12 +44,13 @@ struct SessionVersionsTests {
     @Test("a grep's atLeast list is limited by count and by bytes (G4)")
     func bounds() throws {
         var seen = SessionVersions(capacity: 20_000)
-        for number in 0..<15_000 { seen.record(Self.version(1), of: Key("\(number)")) }
+        for number in 0..<15_000 { seen.record(Self.version(1), of: GrepvineKey("\(number)")) }
         let many = Self.atLeastKeys(seen)
         #expect(many.count == GrepQuery.maxKeyVersions && many.first == "14999")
         var long = SessionVersions(capacity: 100)
         for number in 0..<40 {
-            long.record(Self.version(1), of: Key([UInt8](repeating: UInt8(number), count: 60_000)))
+            long.record(
+                Self.version(1), of: GrepvineKey([UInt8](repeating: UInt8(number), count: 60_000)))
         }
         #expect(Self.atLeastKeys(long).count == GrepQuery.maxKeyVersionBytes / 60_000)
     }
@@ -70,13 +71,13 @@ struct SessionVersionsTests {
     @Test("keys are evicted in FIFO order, after which untracked keys have an unknown version")
     func bounded() {
         var seen = SessionVersions(capacity: 3)
-        for key: Key in ["a", "b", "c", "a", "d"] { seen.record(Self.version(1), of: key) }
+        for key: GrepvineKey in ["a", "b", "c", "a", "d"] { seen.record(Self.version(1), of: key) }
         #expect(seen.minVersion(of: "a") == .unknown)
         #expect(seen.minVersion(of: "z") == .unknown)
-        for key: Key in ["b", "c", "d"] {
+        for key: GrepvineKey in ["b", "c", "d"] {
             #expect(seen.minVersion(of: key) == .version(Self.version(1)))
         }
-        for number in 0..<100 { seen.record(Self.version(2), of: Key("k\(number)")) }
+        for number in 0..<100 { seen.record(Self.version(2), of: GrepvineKey("k\(number)")) }
         #expect(seen.minVersion(of: "k96") == .unknown)
         #expect(seen.minVersion(of: "k97") == .version(Self.version(2)))
     }

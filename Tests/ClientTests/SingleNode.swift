@@ -4,15 +4,15 @@ import GrepvineServer
 /// Runs `body` with a client of a new single-node cluster in this process.
 func withSingleNode(
     maxValueSize: Int = 1 << 20, maxInFlight: Int = 1024,
-    _ body: (Client) async throws -> Void
+    _ body: (GrepvineClient) async throws -> Void
 ) async throws {
-    var node = ServerConfiguration()
+    var node = GrepvineServerConfiguration()
     (node.listenHost, node.port, node.respPort, node.httpPort) = (
         FakeNode.unusedHost(), 0, nil, nil
     )
     node.node.limits.maxValueSize = maxValueSize
     try await withServer(node) { server in
-        var configuration = ClientConfiguration.untimed(seeds: [server.address])
+        var configuration = GrepvineClientConfiguration.untimed(seeds: [server.address])
         configuration.maxInFlight = maxInFlight
         try await withClient(configuration, body)
     }

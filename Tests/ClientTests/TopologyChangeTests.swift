@@ -19,7 +19,9 @@ struct TopologyChangeTests {
     }
 
     /// Makes a node announce a topology, and returns when the client has received it.
-    private func announce(_ topology: Topology, by node: FakeNode, to client: Client) async throws {
+    private func announce(_ topology: Topology, by node: FakeNode, to client: GrepvineClient)
+        async throws
+    {
         node.announce(topology)
         repeat {
             _ = try await client.settings(of: node.address)
@@ -180,8 +182,8 @@ struct TopologyChangeTests {
         seed.onRequest { _ in
             batches.add(())
             let number = batches.all.count
-            let hit = DocumentHit(
-                key: Key("doc-\(number)"), version: FakeCluster.version, matchingLines: 1)
+            let hit = GrepHit(
+                key: GrepvineKey("doc-\(number)"), version: FakeCluster.version, matchingLines: 1)
             return .reply(
                 .hits(GrepBatch(stream: 5, hits: [hit], summary: number == 4 ? GrepSummary() : nil))
             )

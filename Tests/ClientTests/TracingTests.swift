@@ -8,7 +8,7 @@ struct TracingTests {
 
     /// Runs `body` with a traced client that is connected to three scripted owners of every key.
     private func withOwners(
-        _ body: (Client, FakeCluster) async throws -> Void
+        _ body: (GrepvineClient, FakeCluster) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
@@ -16,7 +16,8 @@ struct TracingTests {
             node.onHello(.welcome())
             node.onOwnerFrame(FanOutTests.owner(10, "purple"))
         }
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds, cluster: "vines")
+        var configuration = GrepvineClientConfiguration.untimed(
+            seeds: cluster.seeds, cluster: "vines")
         configuration.hooks.tracer = hooks
         try await withClient(configuration) { client in
             try await RecordingHooks.$traceFlags.withValue(nil) {

@@ -7,12 +7,12 @@ import Testing
 struct ValueTests {
     /// Returns the first data request that `call` sends to the node.
     private func sent(
-        read: Consistency? = nil, write: Consistency? = nil,
-        by call: (Client) async throws -> Void
+        read: GrepvineConsistency? = nil, write: GrepvineConsistency? = nil,
+        by call: (GrepvineClient) async throws -> Void
     ) async throws -> Request? {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        var configuration = ClientConfiguration.untimed(proxy: cluster.seeds[0])
+        var configuration = GrepvineClientConfiguration.untimed(proxy: cluster.seeds[0])
         configuration.readConsistency = read
         configuration.writeConsistency = write
         try await withClient(configuration, call)
@@ -35,7 +35,7 @@ struct ValueTests {
 
     @Test("a set carries value, content type and expiration")
     func set() async throws {
-        let time = WallTime(milliseconds: 1_900_000_000_000)
+        let time = GrepvineTime(milliseconds: 1_900_000_000_000)
         let text = try await sent { try await $0.set("k", "grün", expiration: .keep) }
         #expect(text == .set("k", value: Array("grün".utf8), .text, .keep, nil))
         let bytes = try await sent { try await $0.set("k", [1], expiration: .at(time)) }

@@ -6,7 +6,7 @@ import Testing
 struct ZoneRoutingTests {
     /// Runs `body` with three nodes, n1 to n3, that are in the zones a to c and each own every key.
     private func withZones(
-        client zone: String, _ body: (Client, FakeCluster) async throws -> Void
+        client zone: String, _ body: (GrepvineClient, FakeCluster) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
@@ -21,7 +21,7 @@ struct ZoneRoutingTests {
             node.onHello(.welcome(keepsAllInMemory: true))
             node.onOwnerFrame(FanOutTests.owner(10, node.name))
         }
-        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = GrepvineClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.zone = zone
         try await withClient(configuration) { client in
             for node in cluster.nodes { _ = try await client.settings(of: node.address) }
@@ -31,8 +31,8 @@ struct ZoneRoutingTests {
 
     @Test(
         "the owner in the client's zone answers a read",
-        arguments: [nil, Consistency.one, .localQuorum, .quorum])
-    func reads(level: Consistency?) async throws {
+        arguments: [nil, GrepvineConsistency.one, .localQuorum, .quorum])
+    func reads(level: GrepvineConsistency?) async throws {
         try await withZones(client: "c") { client, cluster in
             let entry = try await client.get("k", consistency: level)
             #expect(entry?.text == cluster.nodes[2].name)
@@ -42,7 +42,9 @@ struct ZoneRoutingTests {
     @Test("LOCAL_QUORUM is never passed to a node in another zone")
     func confined() async throws {
         try await withZones(client: "c") { client, cluster in
-            cluster.nodes[2].onRequest { _ in .reply(.failure(Failure(.notReady, "starting"))) }
+            cluster.nodes[2].onRequest { _ in
+                .reply(.failure(GrepvineFailure(.notReady, "starting")))
+            }
             let failure = await thrown { try await client.get("k", consistency: .localQuorum) }
             #expect(failure?.code == .notReady)
             let forwarded = cluster.nodes.map {

@@ -39,7 +39,7 @@ extension ClusterTests {
         /// Returns the liveness of each member, by name, as one node sees it.
         private static func states(
             _ cluster: ProcessCluster, _ index: Int
-        ) async throws -> [String: MemberStatus.Liveness] {
+        ) async throws -> [String: GrepvineMember.Liveness] {
             let members = try await withClient(cluster.proxy(index)) { try await $0.members() }
             return Dictionary(uniqueKeysWithValues: members.map { ($0.name, $0.liveness) })
         }

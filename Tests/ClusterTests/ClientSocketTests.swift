@@ -19,7 +19,7 @@ extension ClusterTests {
             let arguments = usesTLS ? ["--tls-dir", certificates, "--tls", "accept"] : []
             try await ProcessCluster.run(arguments: arguments) { cluster in
                 // A host name is resolved on a thread of its own.
-                let seed = Address(host: "localhost", port: cluster.plans[0].port)
+                let seed = GrepvineAddress(host: "localhost", port: cluster.plans[0].port)
                 var (direct, proxy) = (cluster.direct, cluster.proxy(0))
                 direct.seeds = [seed]
                 if usesTLS {

@@ -191,7 +191,7 @@ extension ClusterTests {
                 var wrong = cluster.proxy(0)
                 wrong.cluster = "pears"
                 try await withClient(wrong) { client in
-                    let failure = await #expect(throws: Failure.self) {
+                    let failure = await #expect(throws: GrepvineFailure.self) {
                         try await client.get("k")
                     }
                     #expect(failure?.code == .wrongCluster)
@@ -207,7 +207,7 @@ extension ClusterTests {
 
         private static func member(
             _ cluster: ProcessCluster, _ name: String, seenBy index: Int
-        ) async throws -> MemberStatus {
+        ) async throws -> GrepvineMember {
             let members = try await withClient(cluster.proxy(index)) { try await $0.members() }
             return try #require(members.first { $0.name == name })
         }

@@ -39,13 +39,13 @@ extension ClusterTests {
 
         /// Writes every key through the session and returns the versions written.
         private static func write(
-            _ text: String, _ session: Session, _ level: Consistency
+            _ text: String, _ session: GrepvineSession, _ level: GrepvineConsistency
         ) async throws -> [GrepQuery.KeyVersion] {
             var seen: [GrepQuery.KeyVersion] = []
             for key in keys {
                 let receipt = try await session.set(
-                    Key(key), "\(text) needle of \(key)\n", consistency: level)
-                seen.append(GrepQuery.KeyVersion(Key(key), receipt.version))
+                    GrepvineKey(key), "\(text) needle of \(key)\n", consistency: level)
+                seen.append(GrepQuery.KeyVersion(GrepvineKey(key), receipt.version))
             }
             return seen
         }
@@ -122,8 +122,8 @@ extension ClusterTests {
                     // At QUORUM, n2 would propose some of the deletes, and later tell n3 that it
                     // has missed them. At ONE they are plain writes, which the reads complete.
                     for key in Self.keys.dropFirst(10) {
-                        try await client.delete(Key(key), consistency: .one)
-                        _ = try await client.get(Key(key), consistency: .quorum)
+                        try await client.delete(GrepvineKey(key), consistency: .one)
+                        _ = try await client.get(GrepvineKey(key), consistency: .quorum)
                     }
                 }
                 try await Self.healStaleOwner(cluster)

@@ -58,7 +58,8 @@ extension ClusterTests {
                     cluster.pause(2)
                     defer { cluster.resume(2) }
                     for key in 0..<50 {
-                        try await client.set(Key("k:\(key)"), "\(key)", consistency: .quorum)
+                        try await client.set(
+                            GrepvineKey("k:\(key)"), "\(key)", consistency: .quorum)
                     }
                     try await eventually("the other owners store hints") {
                         try Self.metric(cluster, 0, "hints ") + Self.metric(cluster, 1, "hints ")

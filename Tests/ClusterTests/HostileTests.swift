@@ -85,7 +85,7 @@ extension ClusterTests {
                 let reply = String(decoding: try late.readToEnd(), as: UTF8.self)
                 #expect(reply == "-ERR max number of clients reached\r\n")
                 for _ in 0..<100 { #expect(try cluster.http(0, "/livez").status == 200) }
-                let seeds = [Address(host: "127.0.0.1", port: cluster.plans[0].port)]
+                let seeds = [GrepvineAddress(host: "127.0.0.1", port: cluster.plans[0].port)]
                 try await withClient(GrepvineClientConfiguration(seeds: seeds)) { client in
                     try await client.set("k", "v")
                 }

@@ -20,12 +20,14 @@ extension ClusterTests {
                 log: "\(cluster.directory.path)/\(log)")
         }
 
-        private static func job(_ client: Client) async throws -> Job {
+        private static func job(_ client: GrepvineClient) async throws -> Job {
             try #require(try await client.jobs(.list).jobs.first)
         }
 
         /// Suspends an importer at a moment when it has made progress and holds a part.
-        private static func suspend(_ importer: ServerProcess, _ client: Client) async throws {
+        private static func suspend(_ importer: ServerProcess, _ client: GrepvineClient)
+            async throws
+        {
             let before = try await client.jobs(.list).jobs.first?.doneParts ?? 0
             try await eventually("the importer holds a part") {
                 importer.signal(SIGSTOP)

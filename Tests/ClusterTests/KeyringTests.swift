@@ -9,7 +9,7 @@ import Testing
 extension ClusterTests {
     @Suite("Encrypted gossip", .long)
     struct Keyrings {
-        private static let keys = (1...3).map { SecretKey.numbered($0) }
+        private static let keys = (1...3).map { GrepvineSecretKey.numbered($0) }
 
         /// Runs `body` on nodes that each read the gossip key from their own file.
         private static func run(
@@ -156,14 +156,14 @@ extension ClusterTests {
 
         private static func member(
             _ cluster: ProcessCluster, _ name: String, seenBy index: Int
-        ) async throws -> MemberStatus? {
+        ) async throws -> GrepvineMember? {
             let members = try await withClient(cluster.proxy(index)) { try await $0.members() }
             return members.first { $0.name == name }
         }
 
         private static func liveness(
             _ cluster: ProcessCluster, _ name: String, seenBy index: Int
-        ) async throws -> MemberStatus.Liveness? {
+        ) async throws -> GrepvineMember.Liveness? {
             try await member(cluster, name, seenBy: index)?.liveness
         }
 
@@ -281,11 +281,11 @@ extension ClusterTests {
     }
 }
 
-extension SecretKey {
+extension GrepvineSecretKey {
     /// Returns a deterministic key that is distinct for each number.
-    fileprivate static func numbered(_ number: Int) -> SecretKey {
+    fileprivate static func numbered(_ number: Int) -> GrepvineSecretKey {
         let digits = String(repeating: "0\(number)", count: size)
-        guard let key = SecretKey(text: digits) else { preconditionFailure("\(digits)") }
+        guard let key = GrepvineSecretKey(text: digits) else { preconditionFailure("\(digits)") }
         return key
     }
 

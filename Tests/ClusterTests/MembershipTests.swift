@@ -107,7 +107,7 @@ extension ClusterTests {
 
         private static func members(
             _ cluster: ProcessCluster, _ index: Int
-        ) async throws -> [MemberStatus] {
+        ) async throws -> [GrepvineMember] {
             try await withClient(cluster.proxy(index)) { try await $0.members() }
         }
     }

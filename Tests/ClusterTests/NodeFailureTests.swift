@@ -133,11 +133,11 @@ extension ClusterTests {
                 try await withClient(cluster.proxy(0)) { client in
                     // On a busy machine the client may time out before the node's error arrives.
                     let failure = try await eventually("the node reports a timeout") {
-                        () async throws -> Failure? in
+                        () async throws -> GrepvineFailure? in
                         _ = try await client.set("probe", [0], consistency: .all)
                         for index in [1, 2] { cluster.pause(index) }
                         defer { for index in [1, 2] { cluster.resume(index) } }
-                        let failure = await #expect(throws: Failure.self) {
+                        let failure = await #expect(throws: GrepvineFailure.self) {
                             try await client.set(
                                 "k", [1], consistency: .quorum, timeout: .seconds(1))
                         }
@@ -146,7 +146,7 @@ extension ClusterTests {
                     #expect(!failure.isDefinite)
                     let version = try #require(failure.version)
                     #expect(failure.message.contains("\(version)"))
-                    let retry: @Sendable () async throws -> WriteReceipt = {
+                    let retry: @Sendable () async throws -> GrepvineWriteReceipt = {
                         try await client.set(
                             "k", [1], consistency: .all, retrying: version)
                     }
@@ -174,7 +174,7 @@ extension ClusterTests {
                         let seen = try await client.members()
                         return seen.count { $0.liveness == .dead } == 2
                     }
-                    let failure = await #expect(throws: Failure.self) {
+                    let failure = await #expect(throws: GrepvineFailure.self) {
                         try await client.set("k", "v", consistency: .quorum)
                     }
                     // A write that waited for its deadline would fail as an indefinite timeout.
@@ -199,7 +199,7 @@ extension ClusterTests {
                     for key in 0..<count where key % indices.count == indices.firstIndex(of: index)
                     {
                         let receipt = try await client.set(
-                            Key("\(kind):\(key)"), "\(kind) \(key)", consistency: .quorum)
+                            GrepvineKey("\(kind):\(key)"), "\(kind) \(key)", consistency: .quorum)
                         try #require(receipt.owners == 3)
                         try #require(acks.contains(receipt.acks))
                     }

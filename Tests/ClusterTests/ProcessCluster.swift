@@ -15,7 +15,7 @@ final class ProcessCluster {
         var arguments: [String]
         var environment: [String: String] = [:]
 
-        var address: Address { Address(host: "127.0.0.1", port: port) }
+        var address: GrepvineAddress { GrepvineAddress(host: "127.0.0.1", port: port) }
 
         var commandLine: [String] {
             [
@@ -131,16 +131,18 @@ final class ProcessCluster {
     }
 
     /// Returns the configuration of a client that sends every request to this node.
-    func proxy(_ index: Int) -> ClientConfiguration {
-        Self.extendingTimeouts(ClientConfiguration(proxy: plans[index].address))
+    func proxy(_ index: Int) -> GrepvineClientConfiguration {
+        Self.extendingTimeouts(GrepvineClientConfiguration(proxy: plans[index].address))
     }
 
     /// The configuration of a client that sends requests directly to the owners.
-    var direct: ClientConfiguration {
-        Self.extendingTimeouts(ClientConfiguration(seeds: plans.map(\.address)))
+    var direct: GrepvineClientConfiguration {
+        Self.extendingTimeouts(GrepvineClientConfiguration(seeds: plans.map(\.address)))
     }
 
-    private static func extendingTimeouts(_ base: ClientConfiguration) -> ClientConfiguration {
+    private static func extendingTimeouts(_ base: GrepvineClientConfiguration)
+        -> GrepvineClientConfiguration
+    {
         var configuration = base
         (configuration.timeout, configuration.connectTimeout) = (harnessTimeout, harnessTimeout)
         return configuration

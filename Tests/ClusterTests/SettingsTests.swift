@@ -97,9 +97,9 @@ extension ClusterTests {
                 certificates.authority().issue("tree", hosts: ["127.0.0.2"]), as: "tree")
             let node = try Self.start(table, in: directory)
             defer { node.kill9() }
-            let address = Address(host: "127.0.0.2", port: ports[0])
+            let address = GrepvineAddress(host: "127.0.0.2", port: ports[0])
             let settings = try await eventually("the node reports its settings") {
-                try await withClient(ClientConfiguration(proxy: address)) {
+                try await withClient(GrepvineClientConfiguration(proxy: address)) {
                     try await $0.settings().filter { !Self.stateReports.contains($0.name) }
                 }
             }
@@ -151,13 +151,14 @@ extension ClusterTests {
             try #require(
                 FileManager.default.fileExists(atPath: directory.path + "/data/state"))
             let members = try await withClient(
-                ClientConfiguration(proxy: Address(host: "127.0.0.2", port: ports[0]))
+                GrepvineClientConfiguration(
+                    proxy: GrepvineAddress(host: "127.0.0.2", port: ports[0]))
             ) { try await $0.members() }
             let me = try #require(members.first)
             try #require(members.count == 1)
             try #require(me.zone == "attic")
             try #require(me.name == "teller")
-            try #require(me.address == Address(host: "127.0.0.2", port: ports[0]))
+            try #require(me.address == GrepvineAddress(host: "127.0.0.2", port: ports[0]))
             try #require(me.respPort == ports[1])
             try #require(me.httpPort == ports[2])
             // The log is in text format and includes events below the default level.

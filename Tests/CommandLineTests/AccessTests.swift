@@ -13,7 +13,7 @@ final class AccessTests {
     private let directory = CertificateDirectory(
         "/tmp/grepvine-access-\(UInt64.random(in: 0...(.max)))")
     private var nodes: [SingleNodeFixture] = []
-    private var seeds: [Address] = []
+    private var seeds: [GrepvineAddress] = []
 
     deinit { directory.remove() }
 
@@ -29,7 +29,7 @@ final class AccessTests {
                 }
                 guard count > 1 else { return }
                 $0.node.expectedNodes = count
-                $0.node.seeds = [seeds.first ?? Address(host: "127.0.0.1", port: 1)]
+                $0.node.seeds = [seeds.first ?? GrepvineAddress(host: "127.0.0.1", port: 1)]
                 $0.node.use(gossipPreset: "local")
             }
             nodes.append(node)
@@ -55,16 +55,16 @@ final class AccessTests {
             files: files)
     }
 
-    private func client(_ credentials: GrepvineCredentials?) -> ClientConfiguration {
-        var configuration = ClientConfiguration(seeds: seeds)
+    private func client(_ credentials: GrepvineCredentials?) -> GrepvineClientConfiguration {
+        var configuration = GrepvineClientConfiguration(seeds: seeds)
         configuration.tls = GrepvineTLSConfiguration(caFile: directory.path + "/ca.pem")
         (configuration.credentials, configuration.timeout) = (credentials, .seconds(120))
         configuration.connectTimeout = .seconds(120)
         return configuration
     }
 
-    private func code(of body: () async throws -> some Any) async -> Failure.Code? {
-        do { _ = try await body() } catch { return (error as? Failure)?.code }
+    private func code(of body: () async throws -> some Any) async -> GrepvineFailure.Code? {
+        do { _ = try await body() } catch { return (error as? GrepvineFailure)?.code }
         return nil
     }
 

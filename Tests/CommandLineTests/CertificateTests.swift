@@ -149,7 +149,7 @@ final class CertificateTests {
         var configuration = node.clientConfiguration
         configuration.tls = .client(directory: path)
         try await withClient(configuration) { [directory] client in
-            let failure = await #expect(throws: Failure.self) { try await client.get("k") }
+            let failure = await #expect(throws: GrepvineFailure.self) { try await client.get("k") }
             #expect(failure?.message.contains("expired") == true)
             try directory.renew()
             let deadline = ContinuousClock.now + .seconds(120)

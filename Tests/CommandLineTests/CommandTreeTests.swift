@@ -147,7 +147,7 @@ struct CommandTreeTests {
 
     @Test("a node of the executable reports the commit")
     func nodeCommit() throws {
-        let configuration = try ServerConfiguration(ToolRun.values("serve", []).values)
+        let configuration = try GrepvineServerConfiguration(ToolRun.values("serve", []).values)
         #expect(configuration.node.commit == buildCommit())
     }
 }

@@ -26,7 +26,7 @@ struct ExampleConfigurationTests {
 
     @Test("as installed, the node listens on loopback and has a data directory")
     func installed() throws {
-        let node = try ServerConfiguration(values(text))
+        let node = try GrepvineServerConfiguration(values(text))
         #expect(node.listenHost == "127.0.0.1" && !node.allowsInsecure)
         #expect(node.dataDirectory == "/var/lib/grepvine")
     }
@@ -37,7 +37,7 @@ struct ExampleConfigurationTests {
         let keys = try ConfigurationFile(path: "f", bytes: Array(enabled.utf8)).entries.map(\.key)
         #expect(keys.count > 15)
         #expect(Set(keys).isSubset(of: Command.serve.settings.compactMap(\.key)))
-        _ = try ServerConfiguration(values(enabled))
+        _ = try GrepvineServerConfiguration(values(enabled))
         let changed = try zip(values(text).listed, values(enabled).listed)
             .filter { $0.value != $1.value }.map(\.0.name)
         #expect(

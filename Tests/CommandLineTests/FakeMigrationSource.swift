@@ -13,7 +13,7 @@ final class FakeMigrationSource: Sendable {
         var payload: [UInt8]?
         var expiry: Int64 = -1
 
-        init(_ name: String, _ text: String = "v", _ type: ContentType = .bytes) {
+        init(_ name: String, _ text: String = "v", _ type: GrepvineContentType = .bytes) {
             self.name = Array(name.utf8)
             payload = RedisDump.encoded(StoredValue(Array(text.utf8), type))
         }

@@ -1,7 +1,7 @@
 import Foundation
 import Glibc
 
-/// A minimal Redis server with one thread per connection, which runs a test's `Session`.
+/// A minimal Redis server with one thread per connection, which runs a test's `GrepvineSession`.
 final class FakeRedisServer: Sendable {
     /// Returns the encoded reply to a command of one connection, or nil to close the connection.
     typealias Session = ([[UInt8]]) -> [UInt8]?

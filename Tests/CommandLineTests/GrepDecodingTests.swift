@@ -59,7 +59,7 @@ struct GrepDecodingTests {
 
     @Test("a decoded element of a collection remains one line")
     func collection() {
-        var entry = Entry(
+        var entry = GrepvineEntry(
             value: Array("a\t\(Self.zlib)\nb\tplain\n".utf8), contentType: .hash, version: .zero,
             expiry: nil, mayBeStale: false)
         let encodings = entry.removeEncodings(at: SystemClock.wall())
@@ -73,10 +73,10 @@ struct GrepDecodingTests {
         arguments: [
             (.json, "%", "%"), (.list, "%\n", "%\n"), (.sortedSet, "%\t1\n", "%\t1\n"),
             (.hash, "f\t%\n", "{\"f\":%}\n"),
-        ] as [(ContentType, String, String)])
-    func embedded(_ type: ContentType, stored: String, shown: String) {
+        ] as [(GrepvineContentType, String, String)])
+    func embedded(_ type: GrepvineContentType, stored: String, shown: String) {
         let message = #"{"body":"W1s0NzExXSx7Im9rIjp0cnVlfV0=","id":"[1]"}"#
-        var entry = Entry(
+        var entry = GrepvineEntry(
             value: Array(stored.replacing("%", with: message).utf8), contentType: type,
             version: .zero, expiry: nil, mayBeStale: false)
         let encodings = entry.removeEncodings(at: SystemClock.wall())

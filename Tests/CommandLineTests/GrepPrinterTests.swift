@@ -89,14 +89,14 @@ struct GrepPrinterTests {
         let request = try GrepCommandOptions(
             values, arguments: arguments, console: ToolRun.console())
         let lines = ["a\0foo", "foo"].enumerated().map {
-            DocumentHit.Line(
+            GrepHit.Line(
                 number: $0.offset + 1, offset: $0.offset * 6, text: Array($0.element.utf8),
                 isMatch: true)
         }
         var printer = GrepPrinter(request.style)
         var bytes: [UInt8] = []
         printer.print(
-            DocumentHit(key: "h", version: .zero, matchingLines: 2, lines: lines), to: &bytes)
+            GrepHit(key: "h", version: .zero, matchingLines: 2, lines: lines), to: &bytes)
         #expect(
             String(decoding: bytes, as: UTF8.self)
                 == "h:foo\nh: binary file matches (found \"\\0\" byte around offset 1)\n")
@@ -137,9 +137,9 @@ struct GrepPrinterTests {
         var matcher = try LineMatcher(request.query)
         var printer = GrepPrinter(request.style)
         var bytes: [UInt8] = []
-        for document in documents.sorted(by: { Key($0.key) < Key($1.key) }) {
+        for document in documents.sorted(by: { GrepvineKey($0.key) < GrepvineKey($1.key) }) {
             let span = document.text.span.bytes
-            guard let hit = matcher.search(span, key: Key(document.key), version: .zero)
+            guard let hit = matcher.search(span, key: GrepvineKey(document.key), version: .zero)
             else { continue }
             printer.print(hit, to: &bytes)
         }

@@ -111,10 +111,11 @@ struct GrepRecordTests {
 
     @Test("a local time without a date is today's, and a date without a time is midnight")
     func localTimes() throws {
-        let day = try #require(WallTime(local: "2026-12-29", now: WallTime(milliseconds: 0)))
+        let day = try #require(
+            GrepvineTime(local: "2026-12-29", now: GrepvineTime(milliseconds: 0)))
         let nine = day + Duration.seconds(9 * 3600)
         for text in ["09:00", "2026-12-29 09:00", "2026-12-29T09:00:00"] {
-            #expect(WallTime(local: text, now: day) == nine)
+            #expect(GrepvineTime(local: text, now: day) == nine)
         }
     }
 

@@ -24,9 +24,12 @@ struct ImportExportTests {
         "a record survives encoding and parsing",
         arguments: [[], Array("é\n\"\\\r".utf8), [0, 0, 0], [0xff], Array(0...255)] as [[UInt8]])
     func record(_ bytes: [UInt8]) throws {
-        for type in [ContentType.bytes, .json, .sortedSet, ContentType(rawValue: 7)] {
+        for type in [
+            GrepvineContentType.bytes, .json, .sortedSet, GrepvineContentType(rawValue: 7),
+        ] {
             let record = ExportRecord(
-                key: bytes, contentType: type, expiry: WallTime(milliseconds: .max), value: bytes)
+                key: bytes, contentType: type, expiry: GrepvineTime(milliseconds: .max),
+                value: bytes)
             var line: [UInt8] = []
             record.appendLine(to: &line)
             #expect(line.firstIndex(of: 10) == line.count - 1)
@@ -75,9 +78,9 @@ struct ImportExportTests {
         let keys: [Substring] = await node.run("keys").output.split(separator: "\n")
         #expect(keys.count == values.count)
         try await withClient(node.clientConfiguration) { [values] client in
-            var previous = Version.zero
+            var previous = GrepvineVersion.zero
             for (key, value) in zip(keys, values) {
-                let entry = try #require(try await client.get(Key(Array(key.utf8))))
+                let entry = try #require(try await client.get(GrepvineKey(Array(key.utf8))))
                 #expect(entry.value == value && entry.contentType == .text)
                 #expect(entry.version.clock > previous.clock)
                 previous = entry.version
@@ -194,16 +197,16 @@ struct ImportExportTests {
     func roundTrip() async throws {
         let list = Array(
             String(repeating: String(repeating: "e", count: 99) + "\n", count: 900).utf8)
-        let records: [(key: [UInt8], type: ContentType, value: [UInt8])] = [
+        let records: [(key: [UInt8], type: GrepvineContentType, value: [UInt8])] = [
             ([0, 10, 0xfe], .bytes, Array(0...255)), (Array("empty".utf8), .text, []),
             (Array("json".utf8), .json, Array("{\n \"a\": 1\n}\n".utf8)),
             (Array("large".utf8), .list, list), (Array("small".utf8), .list, Array("a\nb\n".utf8)),
         ]
-        let expiry = WallTime(milliseconds: 4_000_000_000_123)
+        let expiry = GrepvineTime(milliseconds: 4_000_000_000_123)
         try await withClient(node.clientConfiguration) { client in
             for (index, (key, type, value)) in records.enumerated() {
                 try await client.set(
-                    Key(key), value, contentType: type,
+                    GrepvineKey(key), value, contentType: type,
                     expiration: index % 2 == 1 ? .at(expiry) : .never)
             }
         }
@@ -214,7 +217,7 @@ struct ImportExportTests {
         #expect(run.code == .success, "\(run.errors)")
         try await withClient(other.clientConfiguration) { client in
             for (index, (key, type, value)) in records.enumerated() {
-                let entry = try #require(try await client.get(Key(key)))
+                let entry = try #require(try await client.get(GrepvineKey(key)))
                 #expect(entry.value == value && entry.contentType == type)
                 #expect(entry.expiry == (index % 2 == 1 ? expiry : nil))
             }
@@ -309,7 +312,7 @@ struct ImportExportTests {
         let fingerprint = options.fingerprint(content: file.digest)
         let work = ImportJob(name: "", size: file.size, fingerprint: fingerprint, partSize: 1200)
         let (id, address) = ("import-\(fingerprint.prefix(24))", node.server.address)
-        try await withClient(ClientConfiguration(seeds: [address])) { client in
+        try await withClient(GrepvineClientConfiguration(seeds: [address])) { client in
             _ = try await client.job(.create(.importFile(work), id: id))
             let lease = try #require(try await client.job(.claim(id, worker: "other")).lease)
             async let importing = ToolRun(raw: [

@@ -34,7 +34,7 @@ struct KeyCommandTests {
         try await withClient(node.clientConfiguration) { client in
             _ = try await client.set(
                 "h", Array("f\tv\t\(time)\n".utf8), contentType: .hash,
-                expiration: .at(WallTime(milliseconds: time)))
+                expiration: .at(GrepvineTime(milliseconds: time)))
             #expect(await node.run("ttl", "h").output == "never\n")
             #expect(await node.run("expire", "h", "36500d").code == .success)
             #expect(await node.run("ttl", "h").output.hasPrefix("31535"))

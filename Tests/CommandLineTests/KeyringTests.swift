@@ -18,7 +18,7 @@ struct KeyringTests {
         ]
         for run in runs {
             #expect(run.code == .success)
-            #expect(SecretKey(text: run.output.trimmed) != nil)
+            #expect(GrepvineSecretKey(text: run.output.trimmed) != nil)
         }
         #expect(runs[0].output != runs[1].output)
     }
@@ -48,7 +48,8 @@ struct KeyringTests {
             "good": "# now\n\(Self.key)\n\n  \(Self.other)  \n", "bad": "\(Self.key)\nnonsense\n",
         ])
         let keys = try GossipKeyLoader.readKeys("good", console)
-        #expect(keys.map(\.id) == [Self.key, Self.other].compactMap { SecretKey(text: $0)?.id })
+        #expect(
+            keys.map(\.id) == [Self.key, Self.other].compactMap { GrepvineSecretKey(text: $0)?.id })
         let error = #expect(throws: CommandError.self) {
             try GossipKeyLoader.readKeys("bad", console)
         }
@@ -110,7 +111,7 @@ struct KeyringTests {
     @Test("a key is identified by its printed ID, by a key file or by the key itself")
     func names() throws {
         let console = ToolRun.console(files: ["k": Self.key])
-        let id = try #require(SecretKey(text: Self.key)).id
+        let id = try #require(GrepvineSecretKey(text: Self.key)).id
         #expect(try GossipKeyLoader.keyID("\(id)", console) == id)
         #expect(try GossipKeyLoader.keyID("@k", console) == id)
         #expect(try GossipKeyLoader.keyID(RawArgument(Self.key), console) == id)

@@ -52,12 +52,12 @@ struct LoadTests {
     @Test(
         "the content type comes from the file extension, or else from the content",
         arguments: [
-            ("a/b.JSON", [0], ContentType.json), ("a.txt", [0], .text),
+            ("a/b.JSON", [0], GrepvineContentType.json), ("a.txt", [0], .text),
             ("a.tar.gz", [0x61], .bytes),
             ("README", [0x61], .text), ("core", [0x61, 0], .bytes), ("v1.2/LICENSE", [], .text),
-        ] as [(String, [UInt8], ContentType)])
-    func contentTypes(path: String, content: [UInt8], expected: ContentType) {
-        #expect(ContentType(path: Array(path.utf8), content: content) == expected)
+        ] as [(String, [UInt8], GrepvineContentType)])
+    func contentTypes(path: String, content: [UInt8], expected: GrepvineContentType) {
+        #expect(GrepvineContentType(path: Array(path.utf8), content: content) == expected)
     }
 
     @Test("progress is a line every five seconds in a log and a rewritten line on a terminal")

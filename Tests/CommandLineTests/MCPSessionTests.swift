@@ -44,7 +44,8 @@ struct MCPSessionTests {
 
     @Test("a client may reuse the ID of a call as soon as it has the reply")
     func reusedID() async throws {
-        let client = Client(ClientConfiguration(seeds: [Address(host: "127.0.0.1", port: 1)]))
+        let client = GrepvineClient(
+            GrepvineClientConfiguration(seeds: [GrepvineAddress(host: "127.0.0.1", port: 1)]))
         let session = MCPStdioSession(MCPServer(allowsWrites: false), client, output: output)
         for _ in 0..<100 {
             let count = output.written.count
@@ -63,7 +64,8 @@ struct MCPSessionTests {
     @Test("waiting calls are bounded, delay no other message, and end without a reply if cancelled")
     func cancellation() async {
         // The calls of a client that is never started wait until their timeout.
-        let client = Client(ClientConfiguration(seeds: [Address(host: "127.0.0.1", port: 1)]))
+        let client = GrepvineClient(
+            GrepvineClientConfiguration(seeds: [GrepvineAddress(host: "127.0.0.1", port: 1)]))
         let session = MCPStdioSession(MCPServer(allowsWrites: false), client, output: output)
         for id in [0] + Array(0...MCPStdioSession.maxCalls) {
             session.receive(Self.call(id, "list"))

@@ -37,7 +37,7 @@ struct MigrationTests {
             from + flags + ["--server", "\(node.server.address)"], variables: variables)
     }
 
-    private func entry(_ key: Key) async throws -> Entry? {
+    private func entry(_ key: GrepvineKey) async throws -> GrepvineEntry? {
         try await withClient(node.clientConfiguration) {
             try await $0.get(key)
         }
@@ -53,7 +53,7 @@ struct MigrationTests {
             ]))
         #expect(run.code == .success && !run.errors.contains("not copied"), "\(run.errors)")
         #expect(run.output.hasPrefix("copied 2 keys (5 B), 2 expired or deleted, 0 not copied"))
-        #expect(try await entry(Key([0, 0xff]))?.expiry?.milliseconds == 4_000_000_000_123)
+        #expect(try await entry(GrepvineKey([0, 0xff]))?.expiry?.milliseconds == 4_000_000_000_123)
         #expect(try await entry("@db3/h")?.contentType == .hash)
     }
 
@@ -165,11 +165,11 @@ struct MigrationSourceTests {
     @Test("a URL has an optional login, port and database")
     func urls() throws {
         let full = try RedisURL("rediss://ada:p%40:s/@s@[::1]:7000/15")
-        #expect(full.address == Address(host: "::1", port: 7000) && full.usesTLS)
+        #expect(full.address == GrepvineAddress(host: "::1", port: 7000) && full.usesTLS)
         #expect(full.user == Array("ada".utf8) && full.password == Array("p@:s/@s".utf8))
         #expect(full.database == 15)
         let short = try RedisURL("redis://:secret@cache/")
-        #expect(short.address == Address(host: "cache", port: 6379) && !short.usesTLS)
+        #expect(short.address == GrepvineAddress(host: "cache", port: 6379) && !short.usesTLS)
         #expect(short.user == nil && short.database == nil)
     }
 

@@ -10,9 +10,9 @@ import Testing
 @Suite("Command output")
 struct OutputFormatTests {
     private let member = {
-        var member = MemberStatus(
+        var member = GrepvineMember(
             id: NodeID(high: 0xab << 56, low: 1), name: "n\"1",
-            address: Address(host: "::1", port: 1), respPort: 0, httpPort: 3, zone: "",
+            address: GrepvineAddress(host: "::1", port: 1), respPort: 0, httpPort: 3, zone: "",
             liveness: .suspect, incarnation: 2, bootEpoch: 4, ownedPartitions: 5,
             recoveringPartitions: 6)
         member.accusers = 3
@@ -53,7 +53,7 @@ struct OutputFormatTests {
 
     @Test("a key's placement shows its slot, partition, route and owners")
     func explanation() {
-        let key = Key("k")
+        let key = GrepvineKey("k")
         let explanation = KeyPlacement(
             key: key, slot: Slot(of: key), partition: Partition(of: key), epoch: 7,
             owners: [member], route: "asks n1")
@@ -68,12 +68,13 @@ struct OutputFormatTests {
 
     @Test("JSON shows a binary value as base64 and a missing expiry as null")
     func entry() {
-        let entry = Entry(
+        let entry = GrepvineEntry(
             value: [0xff], contentType: .bytes, version: .zero, expiry: nil, mayBeStale: true)
         #expect(
             String(decoding: EntryFormatter.json(entry, of: "k"), as: UTF8.self)
                 == #"{"key":{"text":"k"},"value":{"bytes":"/w=="},"type":"bytes","#
-                + #""version":"\#(Version.zero)","expiry":null,"may_be_stale":true}"# + "\n")
+                + #""version":"\#(GrepvineVersion.zero)","expiry":null,"may_be_stale":true}"# + "\n"
+        )
         #expect(EntryFormatter.seconds(.milliseconds(61_005)) == "61.005")
     }
 
@@ -103,7 +104,7 @@ struct OutputFormatTests {
 
     @Test("--at-least takes KEY=VERSION (G4)")
     func atLeastFlag() async throws {
-        let version = Version(clock: HybridTimestamp(rawValue: 7), origin: 1)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 7), origin: 1)
         func query(_ texts: [String]) throws -> GrepQuery {
             let argv = ["needle"] + texts.map { "--at-least=\($0)" }
             let (values, arguments) = try ToolRun.values("grep", argv)
@@ -183,10 +184,10 @@ struct OutputFormatTests {
 
     @Test("exit codes distinguish an unreachable cluster from a failed request")
     func failures() {
-        #expect(CommandError(Failure(.disconnected, "x")).code == .unreachable)
-        #expect(CommandError(Failure(.unavailable, "1 of 3 owners")).code == .failure)
+        #expect(CommandError(GrepvineFailure(.disconnected, "x")).code == .unreachable)
+        #expect(CommandError(GrepvineFailure(.unavailable, "1 of 3 owners")).code == .failure)
         #expect(
-            CommandError(Failure(.timedOut, "x", isDefinite: false)).message
+            CommandError(GrepvineFailure(.timedOut, "x", isDefinite: false)).message
                 == "timed-out: x; the write may have been applied")
     }
 

@@ -32,7 +32,7 @@ final class ParityCorpus: Sendable {
         case .typeRegular?: return [path]
         case .typeDirectory?:
             return try FileManager.default.contentsOfDirectory(atPath: full)
-                .sorted { Key($0) < Key($1) }
+                .sorted { GrepvineKey($0) < GrepvineKey($1) }
                 .flatMap { try files(at: path.isEmpty ? $0 : "\(path)/\($0)") }
         default: return []
         }

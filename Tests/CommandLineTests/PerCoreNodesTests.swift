@@ -8,8 +8,9 @@ import Testing
 
 @Suite("One node per core")
 struct PerCoreNodesTests {
-    private static func nodes(_ argv: [String], count: Int) throws -> [ServerConfiguration] {
-        let process = try ServerConfiguration(ToolRun.values("serve", argv).values)
+    private static func nodes(_ argv: [String], count: Int) throws -> [GrepvineServerConfiguration]
+    {
+        let process = try GrepvineServerConfiguration(ToolRun.values("serve", argv).values)
         return (0..<count).map { PerCoreNodes.configuration(of: $0, in: process, count: count) }
     }
 

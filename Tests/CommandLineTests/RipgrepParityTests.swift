@@ -95,7 +95,7 @@ struct RipgrepParityTests {
         for path in paths.isEmpty ? try corpus.files(at: "") : paths
         where !path.split(separator: "/").contains(where: { folders.contains(String($0)) }) {
             let text = [UInt8](try Data(contentsOf: corpus.folder.appendingPathComponent(path)))
-            guard let hit = matcher.search(text.span.bytes, key: Key(path), version: .zero)
+            guard let hit = matcher.search(text.span.bytes, key: GrepvineKey(path), version: .zero)
             else { continue }
             var bytes: [UInt8] = []
             printer.print(hit, to: &bytes)

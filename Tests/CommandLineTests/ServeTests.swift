@@ -53,11 +53,12 @@ struct ServeTests {
     @Test("every setting of serve reaches the node's configuration")
     func everySetting() throws {
         let values = try ToolRun.values("serve", Self.all).values
-        var server = try ServerConfiguration(values)
+        var server = try GrepvineServerConfiguration(values)
         let file = String(repeating: "ab", count: 32)
         try server.useGossipKeys(values, ToolRun.console(files: ["keys": "# next\n\(file)\n"]))
         #expect(server.gossipEncryption == .prefer)
-        #expect(server.gossipKeys.map(\.id) == [Self.key, file].map { SecretKey(text: $0)?.id })
+        #expect(
+            server.gossipKeys.map(\.id) == [Self.key, file].map { GrepvineSecretKey(text: $0)?.id })
         #expect(server.listenHost == "127.0.0.2")
         #expect(server.tls == .init(caFile: "ca", certificateFile: "cert", keyFile: "key"))
         #expect(server.tlsMode == .prefer && server.tlsNodeName == "member")
@@ -99,7 +100,10 @@ struct ServeTests {
         #expect(node.zone == "z")
         #expect(node.host == "rack")
         #expect(node.cluster == "c")
-        #expect(node.seeds == [Address(host: "a", port: 1), Address(host: "b", port: 2)])
+        #expect(
+            node.seeds == [
+                GrepvineAddress(host: "a", port: 1), GrepvineAddress(host: "b", port: 2),
+            ])
         #expect(node.expectedNodes == 4)
         #expect(node.replaces == "lost")
         #expect(node.initialMembers == ["x", "y"] && server.joinID == "pod")
@@ -122,7 +126,7 @@ struct ServeTests {
 
     @Test("by default a node limits memory, runs anti-entropy and purges tombstones (W6, A1, T4)")
     func defaults() throws {
-        let node = try ServerConfiguration(ToolRun.values("serve", []).values).node
+        let node = try GrepvineServerConfiguration(ToolRun.values("serve", []).values).node
         #expect(node.limits.maxMemory == 1 << 30)
         #expect(node.repair.interval == .seconds(10))
         #expect(node.repair.purgeInterval == .seconds(300))
@@ -131,7 +135,7 @@ struct ServeTests {
 
     @Test("an embedded node has the same defaults as the command line")
     func embedded() throws {
-        var fromCLI = try ServerConfiguration(ToolRun.values("serve", []).values)
+        var fromCLI = try GrepvineServerConfiguration(ToolRun.values("serve", []).values)
         fromCLI.node.settings = []
         // Lua is opt-in for an embedded node and enabled by default on the command line.
         #expect(fromCLI.node.scriptEngine != nil)
@@ -145,17 +149,17 @@ struct ServeTests {
         fromCLI.isNamedByHost = false
         fromCLI.isFromFlags = false
         // Only the executable knows the commit that it was built from.
-        fromCLI.node.commit = ServerConfiguration().node.commit
+        fromCLI.node.commit = GrepvineServerConfiguration().node.commit
         // Only the executable contains the web console.
         #expect(!fromCLI.node.webConsoleFiles.isEmpty)
         fromCLI.node.webConsoleFiles = [:]
-        #expect("\(fromCLI)" == "\(ServerConfiguration())")
+        #expect("\(fromCLI)" == "\(GrepvineServerConfiguration())")
     }
 
     @Test("--tls-dir supplies the certificates and the gossip key, whose mode follows --tls")
     func tlsDirectory() throws {
         let values = try ToolRun.values("serve", ["--tls-dir", "d", "--tls", "accept"]).values
-        var server = try ServerConfiguration(values)
+        var server = try GrepvineServerConfiguration(values)
         let error = #expect(throws: CommandError.self) {
             try server.useGossipKeys(values, ToolRun.console(files: [:]))
         }
@@ -164,7 +168,7 @@ struct ServeTests {
         #expect(server.tls == .node(directory: "d"))
         #expect(server.gossipKeys.count == 1 && server.gossipEncryption == .accept)
         #expect(throws: CommandError.self) {
-            try ServerConfiguration(ToolRun.values("serve", ["--tls-cert", "c"]).values)
+            try GrepvineServerConfiguration(ToolRun.values("serve", ["--tls-cert", "c"]).values)
         }
     }
 
@@ -191,7 +195,7 @@ struct ServeTests {
     @Test("a standalone node may listen on all interfaces and advertises loopback")
     func alone() throws {
         let values = try ToolRun.values("serve", ["--listen", "0.0.0.0"]).values
-        #expect(try ServerConfiguration(values).advertisedHost == "127.0.0.1")
+        #expect(try GrepvineServerConfiguration(values).advertisedHost == "127.0.0.1")
     }
 
     @Test(
@@ -212,6 +216,6 @@ struct ServeTests {
         arguments: ["node-1.example.org", "n1", "10.0.0.1", "::1"])
     func host(_ text: String) throws {
         let values = try ToolRun.values("serve", ["--advertise", text]).values
-        #expect(try ServerConfiguration(values).advertisedHost == text)
+        #expect(try GrepvineServerConfiguration(values).advertisedHost == text)
     }
 }

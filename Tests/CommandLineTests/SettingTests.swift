@@ -205,14 +205,14 @@ struct SettingTests {
         try values.set(preset, to: RawArgument(name), from: .flag("--gossip-preset"))
         values.fillDefaults(hostName: "h")
         let presets = ["local": GossipConfiguration.local, "lan": .lan, "wan": .wan]
-        #expect(try ServerConfiguration(values).node.gossip == presets[name])
+        #expect(try GrepvineServerConfiguration(values).node.gossip == presets[name])
     }
 
     @Test("enumerated values are case-insensitive")
     func choicesInAnyCase() throws {
         let parsed = try ToolRun.values(
             "serve", ["--fsync", "ALWAYS", "--grep-index", "ON", "--read-consistency", "One"])
-        let server = try ServerConfiguration(parsed.values)
+        let server = try GrepvineServerConfiguration(parsed.values)
         #expect(server.fsync == .always)
         #expect(server.node.indexesForGrep)
         #expect(server.node.readConsistency == .one)

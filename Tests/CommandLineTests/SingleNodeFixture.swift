@@ -7,17 +7,17 @@ import GrepvineTransport
 
 /// An in-process node for testing commands that need a server.
 final class SingleNodeFixture {
-    let server: Server
+    let server: GrepvineServer
     private let loop: WorkerThread
 
-    init(_ configure: (inout ServerConfiguration) -> Void = { _ in }) throws {
-        var configuration = ServerConfiguration()
+    init(_ configure: (inout GrepvineServerConfiguration) -> Void = { _ in }) throws {
+        var configuration = GrepvineServerConfiguration()
         configuration.port = 0
         configuration.respPort = 0
         configuration.httpPort = 0
         configuration.node.name = "one"
         configure(&configuration)
-        server = try Server(configuration, log: LogWriter(node: "one", minimum: .error))
+        server = try GrepvineServer(configuration, log: LogWriter(node: "one", minimum: .error))
         loop = server.start()
     }
 
@@ -27,8 +27,8 @@ final class SingleNodeFixture {
     }
 
     /// The configuration of a client whose calls do not time out on a busy machine.
-    var clientConfiguration: ClientConfiguration {
-        var configuration = ClientConfiguration(seeds: [server.address])
+    var clientConfiguration: GrepvineClientConfiguration {
+        var configuration = GrepvineClientConfiguration(seeds: [server.address])
         (configuration.timeout, configuration.connectTimeout) = (.seconds(120), .seconds(120))
         return configuration
     }

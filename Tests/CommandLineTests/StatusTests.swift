@@ -10,20 +10,21 @@ struct StatusTests {
     private static let members = (1...3).map { number in
         Member(
             id: NodeID(high: UInt64(number), low: 0), name: "n\(number)",
-            address: Address(host: "h\(number)", port: 7946))
+            address: GrepvineAddress(host: "h\(number)", port: 7946))
     }
 
     private static func seen(
-        _ number: UInt64, _ liveness: MemberStatus.Liveness = .alive
-    ) -> MemberStatus {
-        MemberStatus(
+        _ number: UInt64, _ liveness: GrepvineMember.Liveness = .alive
+    ) -> GrepvineMember {
+        GrepvineMember(
             id: NodeID(high: number, low: 0), name: "n\(number)",
-            address: Address(host: "h\(number)", port: 7946), respPort: 0, httpPort: 0, zone: "",
+            address: GrepvineAddress(host: "h\(number)", port: 7946), respPort: 0, httpPort: 0,
+            zone: "",
             liveness: liveness, incarnation: 0, bootEpoch: 0, ownedPartitions: 1024,
             recoveringPartitions: 0)
     }
 
-    private static func memberList(_ seen: [MemberStatus]) -> MemberList {
+    private static func memberList(_ seen: [GrepvineMember]) -> MemberList {
         MemberList(
             .initial(
                 cluster: "c", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3),
@@ -31,7 +32,7 @@ struct StatusTests {
     }
 
     private static func health(
-        _ seen: [MemberStatus], _ change: (inout ClusterHealth.MemberHealth) -> Void = { _ in }
+        _ seen: [GrepvineMember], _ change: (inout ClusterHealth.MemberHealth) -> Void = { _ in }
     ) -> ClusterHealth {
         let memberList = memberList(seen)
         return ClusterHealth(
@@ -48,7 +49,7 @@ struct StatusTests {
                     (report.partitions, report.maxTimeSinceInSync) = (1024, .seconds(12))
                     node.repair = report
                 }
-                change(&node)
+                change(node)
                 return node
             })
     }
@@ -170,8 +171,8 @@ struct StatusTests {
         arguments: [
             (.dead, "n2 at h2:7946 is dead"), (.left, "n2 at h2:7946 was stopped"),
             (.suspect, "n2 at h2:7946 is not responding to other nodes"),
-        ] as [(MemberStatus.Liveness, String)])
-    func absent(_ liveness: MemberStatus.Liveness, _ problem: String) {
+        ] as [(GrepvineMember.Liveness, String)])
+    func absent(_ liveness: GrepvineMember.Liveness, _ problem: String) {
         let health = Self.health([Self.seen(1), Self.seen(2, liveness), Self.seen(3)])
         #expect(health.problems == [problem])
         #expect(health.text().hasPrefix("unhealthy\n  \(problem)\n"))

@@ -27,13 +27,14 @@ struct TextLayoutTests {
                 zone: String(repeating: "z", count: 90)),
         ]
 
-        func member(_ number: Int) -> MemberStatus {
+        func member(_ number: Int) -> GrepvineMember {
             func fill(_ text: String) -> String {
                 text.map { $0 == "#" ? "\(number)" : "\($0)" }.joined()
             }
-            var member = MemberStatus(
+            var member = GrepvineMember(
                 id: NodeID(high: UInt64(number), low: 0), name: fill(name),
-                address: Address(host: fill(host), port: 7946), respPort: 7379, httpPort: 8379,
+                address: GrepvineAddress(host: fill(host), port: 7946), respPort: 7379,
+                httpPort: 8379,
                 zone: fill(zone), liveness: number == 2 ? .dead : .alive, incarnation: 12,
                 bootEpoch: 1, ownedPartitions: 1024, recoveringPartitions: 300)
             (member.roundTripTime, member.clockOffset) = (.milliseconds(120), .seconds(-3600))
@@ -65,7 +66,7 @@ struct TextLayoutTests {
                 reason: "auto-join is off; admit it with grepvine topology apply")
         ]
         report.obstacles = ["\(seen[1].name) at \(seen[1].address) is dead, and 768 moves need it"]
-        let key = Key(String(repeating: "a/", count: 100))
+        let key = GrepvineKey(String(repeating: "a/", count: 100))
         let placement = KeyPlacement(
             key: key, slot: Slot(of: key), partition: Partition(of: key), epoch: 7, owners: seen,
             route: String(repeating: "3 of 3 owners are reachable; ", count: 6))

@@ -11,7 +11,7 @@ struct TopologyTests {
     private static func member(_ number: UInt64) -> Member {
         Member(
             id: NodeID(high: number, low: 0), name: "n\(number)",
-            address: Address(host: "h\(number)", port: 1))
+            address: GrepvineAddress(host: "h\(number)", port: 1))
     }
 
     private static let three = Topology.initial(

@@ -34,7 +34,8 @@ struct WebConsoleTests {
     @Test("serve and dev give their nodes the console, and an embedded node has none")
     func configuration() throws {
         let values = try ToolRun.values("dev", []).values
-        #expect(ServerConfiguration(common: values).node.webConsoleFiles["index.html"] != nil)
-        #expect(ServerConfiguration().node.webConsoleFiles.isEmpty)
+        #expect(
+            GrepvineServerConfiguration(common: values).node.webConsoleFiles["index.html"] != nil)
+        #expect(GrepvineServerConfiguration().node.webConsoleFiles.isEmpty)
     }
 }

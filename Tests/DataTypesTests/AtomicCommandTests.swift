@@ -5,7 +5,7 @@ import Testing
 /// Checks the reply and resulting value of atomic commands against Redis's behaviour.
 @Suite("Atomic commands on one value")
 struct AtomicCommandTests {
-    private static let now = WallTime(milliseconds: 1_000_000)
+    private static let now = GrepvineTime(milliseconds: 1_000_000)
 
     /// Applies the commands in order and returns the last reply and the resulting value.
     private static func apply(
@@ -143,12 +143,12 @@ struct AtomicCommandTests {
     func expiration(_ command: String, _ reply: CommandReply, _ expiry: Int64?) {
         let result = Self.apply(command, to: "old")
         #expect(result.reply == reply)
-        #expect(result.value?.expiry == expiry.map { WallTime(milliseconds: $0) })
+        #expect(result.value?.expiry == expiry.map { GrepvineTime(milliseconds: $0) })
     }
 
     @Test("INCR, APPEND and KEEPTTL preserve the TTL; SET and GETSET clear it")
     func preservesTTL() {
-        let end = WallTime(milliseconds: 1_010_000)
+        let end = GrepvineTime(milliseconds: 1_010_000)
         #expect(Self.apply("expire 10", "incr", to: "1").value?.expiry == end)
         #expect(Self.apply("expire 10", "append x", to: "1").value?.expiry == end)
         #expect(Self.apply("expire 10", "set 2 KEEPTTL", to: "1").value?.expiry == end)

@@ -8,7 +8,7 @@ import Testing
 /// Some keys as a node stores them, whose chunks are loaded only when a command asks for them.
 private struct Keyspace {
     let chunkSize: Int
-    private(set) var records: [Key: StoredValue] = [:]
+    private(set) var records: [GrepvineKey: StoredValue] = [:]
     /// The number of chunks that the last command has loaded.
     private(set) var loadedChunks = 0
     private var writes: UInt64 = 0
@@ -22,9 +22,9 @@ private struct Keyspace {
     /// Runs a block, and repeats it until it has all of its inputs.
     mutating func run(_ commands: [[[UInt8]]]) -> [CommandReply] {
         var context = AtomicCommand.Context(
-            now: WallTime(milliseconds: 1000), maxValueSize: 1 << 20, pathType: JSONQuery.self)
+            now: GrepvineTime(milliseconds: 1000), maxValueSize: 1 << 20, pathType: JSONQuery.self)
         context.chunkSize = chunkSize
-        var inputs: [Key: StoredValue?] = [:]
+        var inputs: [GrepvineKey: StoredValue?] = [:]
         while true {
             var transaction = TransactionContext(inputs, context)
             let replies = commands.map { transaction.perform($0) }
@@ -40,9 +40,9 @@ private struct Keyspace {
         }
     }
 
-    private mutating func write(_ value: StoredValue?, to key: Key) {
+    private mutating func write(_ value: StoredValue?, to key: GrepvineKey) {
         writes += 1
-        let version = Version(clock: HybridTimestamp(rawValue: writes), origin: 7)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: writes), origin: 7)
         let split = value.flatMap { ChunkedWrite($0, of: key, under: version, size: chunkSize) }
         for chunk in split?.chunks ?? [] { records[chunk.key] = StoredValue(chunk.text, .chunk) }
         records[key] = (split?.value ?? value).map {
@@ -176,7 +176,9 @@ struct CollectionFormTests {
         #expect(names.filter { !covered.contains($0) } == [])
         for key in Self.collections {
             #expect(
-                Self.forms.map { $0.records[Key(key)]?.contentType.isChunked } == [false, true])
+                Self.forms.map { $0.records[GrepvineKey(key)]?.contentType.isChunked } == [
+                    false, true,
+                ])
         }
     }
 

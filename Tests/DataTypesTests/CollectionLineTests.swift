@@ -6,7 +6,7 @@ import Testing
 @Suite("The encoded lines of a collection")
 struct CollectionLineTests {
     private static let context = AtomicCommand.Context(
-        now: WallTime(milliseconds: 1000), maxValueSize: 300)
+        now: GrepvineTime(milliseconds: 1000), maxValueSize: 300)
 
     @Test("binary search finds the first sorted line at or above a score")
     func binarySearch() {
@@ -26,8 +26,8 @@ struct CollectionLineTests {
     @Test("hash commands treat an expired field as absent in an unparsed value")
     func expiringFields() {
         let text = CollectionTextCodec.encode([
-            CollectionElement([97], [1], expiry: WallTime(milliseconds: 999)),
-            CollectionElement([98], [2], expiry: WallTime(milliseconds: 1001)),
+            CollectionElement([97], [1], expiry: GrepvineTime(milliseconds: 999)),
+            CollectionElement([98], [2], expiry: GrepvineTime(milliseconds: 1001)),
             CollectionElement([99], [3]),
         ])
         var value: StoredValue? = StoredValue(text, .hash)

@@ -7,7 +7,7 @@ import Testing
 /// Checks the replies and stored values of collection commands against Redis's behaviour.
 @Suite("Collection commands")
 struct CollectionTests {
-    private static let now = WallTime(milliseconds: 1_000_000)
+    private static let now = GrepvineTime(milliseconds: 1_000_000)
 
     /// Runs semicolon-separated commands on one value and returns the last reply as text.
     private static func replies(_ commands: String) -> String {

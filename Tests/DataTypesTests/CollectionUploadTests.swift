@@ -10,7 +10,7 @@ struct CollectionUploadTests {
     private struct Store {
         static let context = {
             var context = AtomicCommand.Context(
-                now: WallTime(milliseconds: 1000), maxValueSize: 500)
+                now: GrepvineTime(milliseconds: 1000), maxValueSize: 500)
             context.chunkSize = 128
             return context
         }()
@@ -24,7 +24,7 @@ struct CollectionUploadTests {
             let reply = command.apply(to: &value, Self.context)
             guard let changed = value else { return reply }
             writes += 1
-            let version = Version(clock: HybridTimestamp(rawValue: writes), origin: 7)
+            let version = GrepvineVersion(clock: HybridTimestamp(rawValue: writes), origin: 7)
             let split = ChunkedWrite(changed, of: "k", under: version, size: 128)
             for chunk in split?.chunks ?? [] {
                 chunks[InternalKey.parseChunk(chunk.key.bytes)?.name ?? []] = chunk.text
@@ -52,7 +52,7 @@ struct CollectionUploadTests {
         }
     }
 
-    private static let expiry = WallTime(milliseconds: 9_000_000)
+    private static let expiry = GrepvineTime(milliseconds: 9_000_000)
 
     private static func source(_ name: String) throws -> StoredValue {
         var store = Store()
@@ -94,8 +94,8 @@ struct CollectionUploadTests {
 
     @Test(
         "a part rewrites at most one earlier chunk, whatever the order of the elements",
-        arguments: [ContentType.hash, .set])
-    func rewrittenChunks(_ type: ContentType) throws {
+        arguments: [GrepvineContentType.hash, .set])
+    func rewrittenChunks(_ type: GrepvineContentType) throws {
         let text = (1...400).flatMap { "name \($0)\(type == .hash ? "\tv" : "")\n".utf8 }
         let upload = CollectionUpload(StoredValue(text, type), to: "k", partSize: 700)
         var store = Store()
@@ -121,7 +121,8 @@ struct CollectionUploadTests {
     @Test("fields that have expired since the backup are left out")
     func expiredFields() {
         let hash = StoredValue(Array("a\t1\t10\nb\t2\t30\n".utf8), .hash)
-        #expect(hash.unexpired(at: WallTime(milliseconds: 20))?.bytes == Array("b\t2\t30\n".utf8))
-        #expect(hash.unexpired(at: WallTime(milliseconds: 30)) == nil)
+        #expect(
+            hash.unexpired(at: GrepvineTime(milliseconds: 20))?.bytes == Array("b\t2\t30\n".utf8))
+        #expect(hash.unexpired(at: GrepvineTime(milliseconds: 30)) == nil)
     }
 }

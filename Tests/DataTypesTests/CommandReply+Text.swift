@@ -21,7 +21,7 @@ extension CommandReply {
 
 extension TransactionContext {
     /// The values of the keys that commands have accessed, added to those from before.
-    func values(after old: [Key: StoredValue?]) -> [Key: StoredValue?] {
+    func values(after old: [GrepvineKey: StoredValue?]) -> [GrepvineKey: StoredValue?] {
         old.merging(entries.map { ($0.key, $0.value) }) { $1 }
     }
 }

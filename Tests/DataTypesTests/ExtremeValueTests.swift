@@ -6,7 +6,7 @@ import Testing
 @Suite("Extreme numbers and malformed stored values")
 struct ExtremeValueTests {
     private static let context = AtomicCommand.Context(
-        now: WallTime(milliseconds: 1), maxValueSize: 1 << 20)
+        now: GrepvineTime(milliseconds: 1), maxValueSize: 1 << 20)
 
     @Test(
         "numbers at the limits of 64 bits are answered",
@@ -53,12 +53,13 @@ struct ExtremeValueTests {
 
     @Test("an upload creates no chunks under a key that is too long for them")
     func uploadToLongKey() {
-        let context = Self.context.on(Key([UInt8](repeating: 107, count: Key.maxLength)))
+        let context = Self.context.on(
+            GrepvineKey([UInt8](repeating: 107, count: GrepvineKey.maxLength)))
         var value: StoredValue? = StoredValue(Array("m\t1\n".utf8), .sortedSet)
         let words = [CollectionUpload.commandName, "appendByScore", "19", "2", "", "n\t2\n"]
         let reply = AtomicCommand(words.map { Array($0.utf8) }).apply(to: &value, context)
         #expect(reply == .error("ERR the key is too long for an upload in parts"))
-        #expect(value?.contentType == ContentType.sortedSet)
+        #expect(value?.contentType == GrepvineContentType.sortedSet)
     }
 
     @Test(
@@ -69,7 +70,7 @@ struct ExtremeValueTests {
             "a\t1\t-9223372036854775808\nb\t1\t9223372036854775807\n",
         ])
     func malformedText(_ text: String) {
-        let scripts: [(ContentType, String)] = [
+        let scripts: [(GrepvineContentType, String)] = [
             (.list, "dump;lrange 0 -1;lpos a;lindex -1;rpop;ltrim 1 2;rpush a"),
             (.hash, "dump;hgetall;httl fields 2 a b;hrandfield -3;hdel a;hset a 1"),
             (.set, "dump;smembers;srandmember -3;spop;srem a;sadd a"),
@@ -103,7 +104,7 @@ struct ExtremeValueTests {
     @Test("SORT refuses patterns whose keys would exhaust the memory")
     func longSortPattern() {
         let list = StoredValue([UInt8](repeating: 10, count: 5000), .list)
-        var transaction = TransactionContext([Key(Array("l".utf8)): list], Self.context)
+        var transaction = TransactionContext([GrepvineKey(Array("l".utf8)): list], Self.context)
         let words = ["sort", "l", "by", String(repeating: "*", count: 60_000)]
         let reply = transaction.perform(words.map { Array($0.utf8) })
         let text = "ERR SORT would look up 300000000 bytes of keys, the limit is 268435456"

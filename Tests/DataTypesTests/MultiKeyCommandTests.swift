@@ -6,13 +6,13 @@ import Testing
 /// Checks the replies and stored values of multi-key commands against Redis's behaviour.
 @Suite("Multi-key commands")
 struct MultiKeyCommandTests {
-    private static let now = WallTime(milliseconds: 1_000_000)
+    private static let now = GrepvineTime(milliseconds: 1_000_000)
 
     /// Runs semicolon-separated commands, one second apart, on the initially absent keys `a` to `e`
     /// and returns the replies.
     private static func replies(_ commands: String) -> [String] {
-        var values: [Key: StoredValue?] = [:]
-        for key in ["a", "b", "c", "d", "e"] as [Key] { values[key] = .some(nil) }
+        var values: [GrepvineKey: StoredValue?] = [:]
+        for key in ["a", "b", "c", "d", "e"] as [GrepvineKey] { values[key] = .some(nil) }
         var time = now
         return commands.split(separator: ";").map { command in
             var transaction = TransactionContext(
@@ -32,7 +32,7 @@ struct MultiKeyCommandTests {
             ("BITOP OR c b b", "BITOP OR c b b b"), ("SORT a GET #", "SORT a GET # GET #"),
         ])
     func inputLimit(_ allowed: String, _ refused: String) {
-        let values: [Key: StoredValue?] = [
+        let values: [GrepvineKey: StoredValue?] = [
             "a": StoredValue(Array("1\n2\n".utf8), .set),
             "b": StoredValue([UInt8](repeating: 1, count: 2048)), "c": nil,
         ]
@@ -70,13 +70,13 @@ struct MultiKeyCommandTests {
         let words: [[UInt8]] = text.split(separator: " ").map { Array($0.utf8) }
         let context = AtomicCommand.Context(now: Self.now, maxValueSize: 100)
         _ = AtomicCommand(words).apply(to: &value, context)
-        #expect(value?.contentType == ContentType.bytes)
+        #expect(value?.contentType == GrepvineContentType.bytes)
     }
 
     @Test("data above a lowered size limit can be read, expired and renamed, but not added")
     func loweredLimit() {
-        var values: [Key: StoredValue?] = [:]
-        for key in ["a", "b", "c"] as [Key] { values[key] = .some(nil) }
+        var values: [GrepvineKey: StoredValue?] = [:]
+        for key in ["a", "b", "c"] as [GrepvineKey] { values[key] = .some(nil) }
         func run(_ command: String, limit: Int) -> String {
             var transaction = TransactionContext(
                 values, AtomicCommand.Context(now: Self.now, maxValueSize: limit))

@@ -99,7 +99,8 @@ struct RedisDumpTests {
             Self.bytes("18e803000000000000030101610131000162013206016301" + "33"))
         #expect(Self.decode(payload) == "hash a\t1\t1000\nb\t2\nc\t3\t1005\n")
         var value: StoredValue?
-        let context = AtomicCommand.Context(now: WallTime(milliseconds: 1002), maxValueSize: 1000)
+        let context = AtomicCommand.Context(
+            now: GrepvineTime(milliseconds: 1002), maxValueSize: 1000)
         _ = AtomicCommand([Array("restore".utf8), [48], payload]).apply(to: &value, context)
         #expect(value?.bytes == Array("b\t2\nc\t3\t1005\n".utf8))
     }
@@ -165,7 +166,7 @@ struct RedisDumpTests {
         arguments: ["restore", "restore-asking"])
     func restore(command: String) {
         let dump = Self.bytes(Self.dumps[0].dump)
-        let context = AtomicCommand.Context(now: WallTime(milliseconds: 50), maxValueSize: 1000)
+        let context = AtomicCommand.Context(now: GrepvineTime(milliseconds: 50), maxValueSize: 1000)
         func restore(_ value: inout StoredValue?, _ arguments: String...) -> String {
             let ttl = Array(arguments[0].utf8)
             let options = arguments.dropFirst().map { Array($0.utf8) }
@@ -174,7 +175,7 @@ struct RedisDumpTests {
         }
         var value: StoredValue?
         #expect(restore(&value, "100") == "OK")
-        #expect(value == StoredValue(Array("hello".utf8), expiry: WallTime(milliseconds: 150)))
+        #expect(value == StoredValue(Array("hello".utf8), expiry: GrepvineTime(milliseconds: 150)))
         #expect(restore(&value, "0").hasPrefix("BUSYKEY"))
         #expect(restore(&value, "0", "replace") == "OK" && value?.expiry == nil)
         value = nil

@@ -3,20 +3,20 @@ import Testing
 
 @Suite("Transaction commit records")
 struct CommitRecordTests {
-    private static func record(_ key: Key, _ clock: UInt64) -> Record {
+    private static func record(_ key: GrepvineKey, _ clock: UInt64) -> Record {
         Record(
-            key: key, version: Version(clock: HybridTimestamp(rawValue: clock), origin: 3),
-            kind: .value, expiry: WallTime(milliseconds: 7), contentType: .text,
+            key: key, version: GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 3),
+            kind: .value, expiry: GrepvineTime(milliseconds: 7), contentType: .text,
             value: Array("value of \(key)".utf8))
     }
 
     private static let sample = CommitRecord(
         id: CommitRecord.ID(
             partition: Partition(number: 1023), index: .max,
-            ballot: Version(clock: HybridTimestamp(rawValue: 9), origin: 3)),
+            ballot: GrepvineVersion(clock: HybridTimestamp(rawValue: 9), origin: 3)),
         records: [
             record("one", 9),
-            .tombstone("two", Version(clock: HybridTimestamp(rawValue: 10), origin: 3)),
+            .tombstone("two", GrepvineVersion(clock: HybridTimestamp(rawValue: 10), origin: 3)),
         ])
 
     @Test("a commit record round-trips through its encoding")

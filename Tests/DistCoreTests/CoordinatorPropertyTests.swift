@@ -12,11 +12,11 @@ struct CoordinatorPropertyTests {
 
     /// A model of the replicas: the versions that they store and their undelivered replies.
     private struct Replicas {
-        var stored: [Version]
-        var held: [Set<Version>]
+        var stored: [GrepvineVersion]
+        var held: [Set<GrepvineVersion>]
         var messages: [Message] = []
 
-        mutating func deliver(_ version: Version, using generator: inout SeededGenerator) {
+        mutating func deliver(_ version: GrepvineVersion, using generator: inout SeededGenerator) {
             for owner in stored.indices {
                 let roll = Int.random(in: 0..<12, using: &generator)
                 let rejection: WriteCoordinator.Reply? =
@@ -60,7 +60,8 @@ struct CoordinatorPropertyTests {
     func writes(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         let count = Int.random(in: 1...5, using: &generator)
-        let level = [Consistency.one, .quorum, .all].randomElement(using: &generator) ?? .quorum
+        let level =
+            [GrepvineConsistency.one, .quorum, .all].randomElement(using: &generator) ?? .quorum
         var replicas = Replicas(
             stored: (0..<count).map { _ in
                 version(
@@ -89,7 +90,7 @@ struct CoordinatorPropertyTests {
         #expect(outcomes.count == 1)
         handle(write.fail())
         #expect(outcomes.count == 1)
-        let holders = { (version: Version) in replicas.held.count { $0.contains(version) } }
+        let holders = { (version: GrepvineVersion) in replicas.held.count { $0.contains(version) } }
         switch outcomes.first {
         case .written(let version, let acks):
             #expect(acks >= max(1, level.repliesNeeded(of: count)))
@@ -99,7 +100,7 @@ struct CoordinatorPropertyTests {
             #expect(write.missing.isEmpty)
         case .conflict(_, isDefinite: true):
             // No read can have returned a version that has lost (W2).
-            #expect(holders(write.version) < Consistency.quorum.repliesNeeded(of: count))
+            #expect(holders(write.version) < GrepvineConsistency.quorum.repliesNeeded(of: count))
             #expect(write.missing.isEmpty)
         case .failed, .conflict: break
         case nil: Issue.record("the write has no outcome")
@@ -112,12 +113,13 @@ struct CoordinatorPropertyTests {
     func reads(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         let count = Int.random(in: 1...5, using: &generator)
-        let level = [Consistency.one, .quorum, .all].randomElement(using: &generator) ?? .quorum
+        let level =
+            [GrepvineConsistency.one, .quorum, .all].randomElement(using: &generator) ?? .quorum
         var stored = (0..<count).map { _ in Int.random(in: 0...3, using: &generator) }
         let recovering = (0..<count).map { _ in Int.random(in: 0..<8, using: &generator) == 0 }
         // The newest version that a quorum held before the recovering owners lost their data.
         let sorted = stored.sorted(by: >)
-        let acknowledged = sorted[max(1, Consistency.quorum.repliesNeeded(of: count)) - 1]
+        let acknowledged = sorted[max(1, GrepvineConsistency.quorum.repliesNeeded(of: count)) - 1]
         for owner in 0..<count where recovering[owner] && Bool.random(using: &generator) {
             stored[owner] = 0
         }
@@ -125,7 +127,7 @@ struct CoordinatorPropertyTests {
         var outcomes: [ReadCoordinator.Outcome] = []
         enum Pending {
             case request(ReadCoordinator.ReplicaRequest)
-            case writeBack(Version, NodeID)
+            case writeBack(GrepvineVersion, NodeID)
         }
         var pending = read.start().map(Pending.request)
         func handle(_ step: ReadCoordinator.Step) {
@@ -190,7 +192,7 @@ struct CoordinatorPropertyTests {
         default:
             ReplicaReadReply(
                 Record(key: "k", version: version(clock), value: [1]),
-                at: WallTime(milliseconds: 0), withValue: withValue, isRecovering: isRecovering)
+                at: GrepvineTime(milliseconds: 0), withValue: withValue, isRecovering: isRecovering)
         }
     }
 }

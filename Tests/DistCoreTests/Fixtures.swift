@@ -5,8 +5,8 @@ func node(_ number: Int) -> NodeID { NodeID(high: 7, low: UInt64(number)) }
 
 func nodes(_ count: Int) -> [NodeID] { (0..<count).map(node) }
 
-func version(_ clock: Int, _ origin: UInt64 = 2) -> Version {
-    Version(clock: HybridTimestamp(rawValue: UInt64(clock)), origin: origin)
+func version(_ clock: Int, _ origin: UInt64 = 2) -> GrepvineVersion {
+    GrepvineVersion(clock: HybridTimestamp(rawValue: UInt64(clock)), origin: origin)
 }
 
 func member(
@@ -14,7 +14,8 @@ func member(
     state: Member.State = .active
 ) -> Member {
     Member(
-        id: node(number), name: "n\(number)", address: Address(host: "127.0.0.1", port: 7000),
+        id: node(number), name: "n\(number)",
+        address: GrepvineAddress(host: "127.0.0.1", port: 7000),
         zone: zone, host: host, weight: weight, state: state)
 }
 

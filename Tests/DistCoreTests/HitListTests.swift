@@ -5,9 +5,10 @@ import Testing
 @Suite("Flat lists of grep hits")
 struct HitListTests {
     private static let hits = [
-        DocumentHit(key: "a", version: .zero, matchingLines: 0),
-        DocumentHit(
-            key: Key([0, 255]), version: Version(clock: HybridTimestamp(rawValue: 7), origin: .max),
+        GrepHit(key: "a", version: .zero, matchingLines: 0),
+        GrepHit(
+            key: GrepvineKey([0, 255]),
+            version: GrepvineVersion(clock: HybridTimestamp(rawValue: 7), origin: .max),
             matchingLines: 1, matches: 2,
             lines: [
                 .init(number: 1, offset: 0, text: [], isMatch: false),
@@ -15,7 +16,7 @@ struct HitListTests {
                     number: 300, offset: 1 << 33, text: Array(repeating: 97, count: 200),
                     isMatch: true, matches: [0..<0, 130..<200], hasLineFeed: false),
             ], binaryOffset: 0, encodings: [.zlib, .damaged]),
-        DocumentHit(key: "counted", version: .zero, matchingLines: 70_000, matches: 1 << 35),
+        GrepHit(key: "counted", version: .zero, matchingLines: 70_000, matches: 1 << 35),
     ]
 
     private static func encoded(_ list: HitList) -> [UInt8] {
@@ -56,14 +57,15 @@ struct HitListTests {
         }
     }
 
-    @Test("keys compare as `Key` does, at every length")
+    @Test("keys compare as `GrepvineKey` does, at every length")
     func order() {
         var random = SeededGenerator(seed: 3)
         let keys = (0..<60).map { _ in
             let common = [UInt8](repeating: 7, count: Int.random(in: 1...18, using: &random))
-            return Key(common + (0..<2).map { _ in [0, 7, 255].randomElement(using: &random)! })
+            return GrepvineKey(
+                common + (0..<2).map { _ in [0, 7, 255].randomElement(using: &random)! })
         }
-        let list = HitList(keys.map { DocumentHit(key: $0, version: .zero, matchingLines: 1) })
+        let list = HitList(keys.map { GrepHit(key: $0, version: .zero, matchingLines: 1) })
         for (left, one) in keys.enumerated() {
             let found = keys.indices.map {
                 list.compare(at: left, with: $0, of: list, in: .key).signum()

@@ -3,7 +3,9 @@ import Testing
 
 @Suite("The state machine of a job")
 struct JobTests {
-    private static func at(_ seconds: Int64) -> WallTime { WallTime(milliseconds: seconds * 1000) }
+    private static func at(_ seconds: Int64) -> GrepvineTime {
+        GrepvineTime(milliseconds: seconds * 1000)
+    }
 
     private static func job(size: Int = 25, partSize: Int = 10, id: String = "j") -> Job {
         let work = ImportJob(name: "f", size: size, fingerprint: "x", partSize: partSize)

@@ -23,7 +23,7 @@ struct JointQuorumTests {
     }
 
     private static func jointWrite(
-        _ level: Consistency = .quorum, _ kind: WriteCoordinator.Kind = .new
+        _ level: GrepvineConsistency = .quorum, _ kind: WriteCoordinator.Kind = .new
     ) -> WriteCoordinator {
         WriteCoordinator(
             owners: nodes(4), rule: .joint, level: level, version: version(5),
@@ -39,10 +39,10 @@ struct JointQuorumTests {
         let old = move == "drop" ? all : all >> 1
         let new = move == "replace" ? all - 1 : move == "add" ? all : all >> 1
         let joint = Self.quorums(
-            of: all, size: Consistency.quorum.required(of: replicas + 1, under: .joint))
+            of: all, size: GrepvineConsistency.quorum.required(of: replicas + 1, under: .joint))
         #expect(!joint.isEmpty)
         for owners in [old, new] {
-            let size = Consistency.quorum.required(of: owners.nonzeroBitCount)
+            let size = GrepvineConsistency.quorum.required(of: owners.nonzeroBitCount)
             let majorities = Self.quorums(of: owners, size: size)
             #expect(joint.allSatisfy { quorum in majorities.allSatisfy { $0 & quorum != 0 } })
         }
@@ -50,8 +50,8 @@ struct JointQuorumTests {
 
     @Test(
         "a write in a joint phase needs one more ack than before it (M2)",
-        arguments: [(Consistency.one, 2), (.quorum, 3), (.all, 4)])
-    func acks(level: Consistency, needed: Int) {
+        arguments: [(GrepvineConsistency.one, 2), (.quorum, 3), (.all, 4)])
+    func acks(level: GrepvineConsistency, needed: Int) {
         var write = Self.jointWrite(level)
         let step = Self.receive(Array(repeating: .accepted, count: needed), from: nodes(4), &write)
         #expect(step == .finish(.written(version(5), acks: needed)))

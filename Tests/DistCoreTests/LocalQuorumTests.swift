@@ -34,7 +34,7 @@ struct LocalQuorumTests {
     }
 
     private static func reply(_ clock: Int) -> ReplicaReadReply {
-        ReplicaReadReply(record(clock), at: WallTime(milliseconds: 0), withValue: true)
+        ReplicaReadReply(record(clock), at: GrepvineTime(milliseconds: 0), withValue: true)
     }
 
     @Test(

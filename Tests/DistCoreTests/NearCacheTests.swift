@@ -14,45 +14,52 @@ private struct Fixture {
 
     var instant: Instant { .start + .milliseconds(now) }
 
-    mutating func begin(_ key: Key, on connection: UInt64 = 1, atLeast: Version? = nil) -> UInt64 {
+    mutating func begin(
+        _ key: GrepvineKey, on connection: UInt64 = 1, atLeast: GrepvineVersion? = nil
+    ) -> UInt64 {
         lastRequest += 1
         cache.beginFill(
             of: key, atLeast: atLeast, request: lastRequest, on: connection, at: instant)
         return lastRequest
     }
 
-    mutating func end(_ key: Key, _ request: UInt64, _ response: Response) {
+    mutating func end(_ key: GrepvineKey, _ request: UInt64, _ response: Response) {
         cache.endFill(
-            of: key, request: request, response: response, clusterTime: WallTime(milliseconds: 5000)
+            of: key, request: request, response: response,
+            clusterTime: GrepvineTime(milliseconds: 5000)
         )
     }
 
-    mutating func fill(_ key: Key, _ entry: Entry?, on connection: UInt64 = 1) {
+    mutating func fill(_ key: GrepvineKey, _ entry: GrepvineEntry?, on connection: UInt64 = 1) {
         let request = begin(key, on: connection)
         end(key, request, .tracked(entry))
     }
 
-    mutating func invalidate(_ keys: [Key] = [], all: Bool = false, on connection: UInt64 = 1) {
+    mutating func invalidate(
+        _ keys: [GrepvineKey] = [], all: Bool = false, on connection: UInt64 = 1
+    ) {
         cache.apply(.init(keys: keys, dropsAll: all, currentAt: instant), from: connection)
     }
 
-    mutating func lookup(_ key: Key, atLeast: Version? = nil) -> Entry?? {
+    mutating func lookup(_ key: GrepvineKey, atLeast: GrepvineVersion? = nil) -> GrepvineEntry?? {
         let (bytes, hash) = (key.bytes, cache.hash(of: key))
         return cache.lookup(bytes.span.bytes, hash: hash, atLeast: atLeast, at: instant)
     }
 
     /// Returns the keys that hit.
-    mutating func hits(_ keys: Key...) -> [Key] { keys.filter { lookup($0) != nil } }
+    mutating func hits(_ keys: GrepvineKey...) -> [GrepvineKey] {
+        keys.filter { lookup($0) != nil }
+    }
 }
 
-private func makeVersion(_ number: UInt64) -> Version {
-    Version(clock: HybridTimestamp(rawValue: number), origin: 0)
+private func makeVersion(_ number: UInt64) -> GrepvineVersion {
+    GrepvineVersion(clock: HybridTimestamp(rawValue: number), origin: 0)
 }
 
-private func entry(_ number: UInt64, size: Int = 1, expiry: Int64? = nil) -> Entry {
-    Entry(
+private func entry(_ number: UInt64, size: Int = 1, expiry: Int64? = nil) -> GrepvineEntry {
+    GrepvineEntry(
         value: Array(repeating: 1, count: size), contentType: .bytes, version: makeVersion(number),
-        expiry: expiry.map(WallTime.init(milliseconds:)), mayBeStale: false)
+        expiry: expiry.map(GrepvineTime.init(milliseconds:)), mayBeStale: false)
 }
 
 @Suite("The decisions of a near cache (N1)")
@@ -162,7 +169,7 @@ struct NearCacheTests {
         near.fill("k", entry(2))
         let request = near.begin("deleted", atLeast: makeVersion(2))
         near.end("deleted", request, .tracked(nil))
-        for key in ["k", "deleted"] as [Key] {
+        for key in ["k", "deleted"] as [GrepvineKey] {
             let isHit = [2, 3].map { near.lookup(key, atLeast: makeVersion($0)) != nil }
             #expect(isHit == [true, false])
         }
@@ -183,10 +190,10 @@ struct NearCacheTests {
     @Test("memory stays within the limit, and every hit is the value last stored")
     func limit() {
         var (near, random) = (Fixture(maxBytes: 40_000), SeededGenerator(seed: 1))
-        var stored: [Key: Entry] = [:]
+        var stored: [GrepvineKey: GrepvineEntry] = [:]
         var (largest, wrong) = (0, 0)
         for step in 0..<4000 {
-            let key = Key("a-longer-key-\(Int.random(in: 0..<300, using: &random))")
+            let key = GrepvineKey("a-longer-key-\(Int.random(in: 0..<300, using: &random))")
             if let hit = near.lookup(key), hit != stored[key] { wrong += 1 }
             // Phases of absent keys and of large values make the table grow and shrink.
             stored[key] = step / 500 % 2 == 0 ? nil : entry(UInt64(step), size: 3000)
@@ -200,7 +207,7 @@ struct NearCacheTests {
     @Test("a scan does not evict the keys that are read repeatedly")
     func scan() {
         var near = Fixture(maxBytes: 33_000)
-        let hot = (0..<20).map { Key("hot\($0)") }
+        let hot = (0..<20).map { GrepvineKey("hot\($0)") }
         for key in hot { near.fill(key, nil) }
         var misses = 0
         for number in 0..<2000 {
@@ -208,7 +215,7 @@ struct NearCacheTests {
             if number % 120 == 0 {
                 for key in hot + hot where near.lookup(key) == nil { misses += 1 }
             }
-            near.fill(Key("scanned\(number)"), nil)
+            near.fill(GrepvineKey("scanned\(number)"), nil)
         }
         #expect(misses == 0 && near.cache.statistics.entries < 120)
     }
@@ -225,7 +232,7 @@ struct NearCacheTests {
         let gap = exchange(.invalidations(.init(sequence: 3, currentAt: .seconds(99))))
         #expect(gap.0 == .invalidations(after: 1))
         #expect(gap.1 == .init(keys: [], dropsAll: true, currentAt: .start + .seconds(20)))
-        let failed = exchange(.failure(Failure(.permissionDenied, "no")))
+        let failed = exchange(.failure(GrepvineFailure(.permissionDenied, "no")))
         #expect(failed.0 == .invalidations(after: 3) && failed.1.dropsAll)
     }
 

@@ -3,12 +3,16 @@ import Testing
 
 @Suite("Partition digests")
 struct PartitionDigestTests {
-    private static let records: [(Key, Version)] = (0..<64).map { index in
+    private static let records: [(GrepvineKey, GrepvineVersion)] = (0..<64).map { index in
         let clock = HybridTimestamp(rawValue: UInt64(index % 7) << 16)
-        return (Key("key-\(index / 2)"), Version(clock: clock, origin: UInt64(index)))
+        return (
+            GrepvineKey("key-\(index / 2)"), GrepvineVersion(clock: clock, origin: UInt64(index))
+        )
     }
 
-    private static func digest(_ records: some Sequence<(Key, Version)>) -> PartitionDigest {
+    private static func digest(_ records: some Sequence<(GrepvineKey, GrepvineVersion)>)
+        -> PartitionDigest
+    {
         var digest = PartitionDigest.empty
         for (key, version) in records { digest.add(key: key.bytes.span.bytes, version: version) }
         return digest
@@ -39,7 +43,7 @@ struct PartitionDigestTests {
     @Test("replacing a version equals removing the old one and adding the new one")
     func replacement() {
         let (key, old) = Self.records[3]
-        let new = Version(clock: HybridTimestamp(rawValue: 99), origin: 5)
+        let new = GrepvineVersion(clock: HybridTimestamp(rawValue: 99), origin: 5)
         var replaced = Self.digest(Self.records)
         replaced.replace(key: key.bytes.span.bytes, old: old, new: new)
         var other = Self.records
@@ -50,7 +54,7 @@ struct PartitionDigestTests {
     @Test("flipping one bit of key, clock or origin changes both halves of the fingerprint")
     func sensitivity() {
         let key: [UInt8] = Array("a key of some length, beyond sixteen".utf8)
-        let version = Version(clock: HybridTimestamp(rawValue: 0x1234_5678), origin: 42)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 0x1234_5678), origin: 42)
         let base = PartitionDigest.fingerprint(key: key.span.bytes, version: version)
         func differs(_ other: (low: UInt64, high: UInt64)) -> Bool {
             other.low != base.low && other.high != base.high
@@ -63,8 +67,8 @@ struct PartitionDigestTests {
         }
         for bit in 0..<64 as Range<UInt64> {
             let clock = HybridTimestamp(rawValue: version.clock.rawValue ^ 1 << bit)
-            let later = Version(clock: clock, origin: version.origin)
-            let other = Version(clock: version.clock, origin: version.origin ^ 1 << bit)
+            let later = GrepvineVersion(clock: clock, origin: version.origin)
+            let other = GrepvineVersion(clock: version.clock, origin: version.origin ^ 1 << bit)
             #expect(differs(PartitionDigest.fingerprint(key: key.span.bytes, version: later)))
             #expect(differs(PartitionDigest.fingerprint(key: key.span.bytes, version: other)))
         }
@@ -72,7 +76,8 @@ struct PartitionDigestTests {
 
     @Test("a fingerprint is the same on every machine and in every release")
     func golden() {
-        let version = Version(clock: HybridTimestamp(rawValue: 0x0102_0304_0506_0708), origin: 9)
+        let version = GrepvineVersion(
+            clock: HybridTimestamp(rawValue: 0x0102_0304_0506_0708), origin: 9)
         let fingerprint = PartitionDigest.fingerprint(
             key: Array("grepvine".utf8).span.bytes, version: version)
         #expect(fingerprint.low == 0xea16_9d9f_1cd4_b49a)

@@ -76,7 +76,7 @@ struct PermissionTests {
             PasswordHash(salt: [1], hash: [2]), PasswordHash(salt: [3], hash: [4]),
         ]
         (account.generation, account.comment) = (7, "two\nlines")
-        (account.secretDigest, account.expiry) = ([9], WallTime(milliseconds: 12))
+        (account.secretDigest, account.expiry) = ([9], GrepvineTime(milliseconds: 12))
         #expect(Account(name: "u", encoded: account.encoded) == account)
         #expect(Account(name: "u", encoded: account.encoded + "\nnew-rule") == nil)
     }

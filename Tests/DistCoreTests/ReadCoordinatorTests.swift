@@ -15,7 +15,7 @@ struct ReadCoordinatorTests {
         ReplicaReadReply(version: version(clock), state: .value, isRecovering: isRecovering)
     }
 
-    private static func read(_ level: Consistency, owners: Int = 3) -> ReadCoordinator {
+    private static func read(_ level: GrepvineConsistency, owners: Int = 3) -> ReadCoordinator {
         var read = ReadCoordinator(owners: nodes(owners), level: level)
         _ = read.start()
         return read
@@ -27,8 +27,8 @@ struct ReadCoordinatorTests {
 
     @Test(
         "a read requests the value from the first owner and versions from the rest (R1)",
-        arguments: [(Consistency.one, 1), (.quorum, 2), (.all, 3)])
-    func first(level: Consistency, count: Int) {
+        arguments: [(GrepvineConsistency.one, 1), (.quorum, 2), (.all, 3)])
+    func first(level: GrepvineConsistency, count: Int) {
         var read = ReadCoordinator(owners: nodes(3), level: level)
         #expect(read.start() == (0..<count).map { Self.request($0, value: $0 == 0) })
     }
@@ -248,7 +248,7 @@ struct ReadCoordinatorTests {
     @Test("a recovering owner cannot resurrect a value below the stable point (T4, R5)")
     func valueBelowStablePoint() {
         let gone = ReplicaReadReply.absent(stablePoint: version(4).clock)
-        for (level, owner) in [(Consistency.one, 1), (.quorum, 2)] {
+        for (level, owner) in [(GrepvineConsistency.one, 1), (.quorum, 2)] {
             var read = Self.read(level)
             let next = read.receive(Self.valueReply(4, isRecovering: true), from: node(0))
             #expect(next == .send([Self.request(owner, value: false)]))

@@ -10,7 +10,7 @@ struct SlotTests {
             ("hello", 866),
         ])
     func golden(key: String, slot: Int) {
-        #expect(Int(Slot(of: Key(key)).number) == slot)
+        #expect(Int(Slot(of: GrepvineKey(key)).number) == slot)
     }
 
     @Test(
@@ -21,7 +21,7 @@ struct SlotTests {
             ("@db/a", "@db/a"), ("@db12", "@db12"),
         ])
     func databases(key: String, hashed: String) {
-        let slot = Slot(of: Key(key)).number
+        let slot = Slot(of: GrepvineKey(key)).number
         #expect(slot == Self.reference(hashed))
     }
 
@@ -33,7 +33,7 @@ struct SlotTests {
             ("foo{}{bar}", "foo{}{bar}"), ("}{x}", "x"), ("{}", "{}"), ("x}y{z", "x}y{z"),
         ])
     func tags(key: String, hashed: String) {
-        let slot = Slot(of: Key(key)).number
+        let slot = Slot(of: GrepvineKey(key)).number
         #expect(slot == Self.reference(hashed))
     }
 

@@ -70,8 +70,8 @@ struct TopologyTests {
         add(Self.members, cluster: "d")
         add(Self.members, epoch: 5)
         let edits: [(inout Member) -> Void] = [
-            { $0.name = "other" }, { $0.address = Address(host: "127.0.0.2", port: 7000) },
-            { $0.address = Address(host: "127.0.0.1", port: 7001) }, { $0.respPort = 1 },
+            { $0.name = "other" }, { $0.address = GrepvineAddress(host: "127.0.0.2", port: 7000) },
+            { $0.address = GrepvineAddress(host: "127.0.0.1", port: 7001) }, { $0.respPort = 1 },
             { $0.httpPort = 1 }, { $0.bootEpoch = 1 }, { $0.zone = "y" }, { $0.host = "y" },
             { $0.weight = 101 }, { $0.state = .leaving },
         ]
@@ -88,7 +88,8 @@ struct TopologyTests {
     func stableDigest() {
         let id = NodeID(high: 1, low: 2)
         let only = Member(
-            id: id, name: "n", address: Address(host: "h", port: 1), respPort: 2, httpPort: 3,
+            id: id, name: "n", address: GrepvineAddress(host: "h", port: 1), respPort: 2,
+            httpPort: 3,
             bootEpoch: 4, zone: "z", host: "m", weight: 100, state: .active)
         let topology = Topology(
             cluster: "c", clusterID: id, epoch: 4, replicas: 1, members: [only],

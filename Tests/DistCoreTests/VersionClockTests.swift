@@ -3,8 +3,8 @@ import Testing
 
 @Suite("Hybrid logical clock")
 struct VersionClockTests {
-    private static func wall(_ milliseconds: Int64) -> WallTime {
-        WallTime(milliseconds: milliseconds)
+    private static func wall(_ milliseconds: Int64) -> GrepvineTime {
+        GrepvineTime(milliseconds: milliseconds)
     }
 
     private static func clock(_ milliseconds: Int64, _ counter: UInt64 = 0) -> HybridTimestamp {
@@ -14,7 +14,7 @@ struct VersionClockTests {
     @Test("versions increase even when the wall clock goes backwards (V1)")
     func monotonic() {
         var clock = VersionClock(origin: 4)
-        var last = Version.zero
+        var last = GrepvineVersion.zero
         for wall in [100, 100, 50, 0, -7, 101, 100, 5_000, 4_999] as [Int64] {
             let next = clock.next(at: Self.wall(wall))
             #expect(next > last)
@@ -71,11 +71,11 @@ struct VersionClockTests {
     @Test("a new version exceeds an observed one, unless that is too far ahead (W2, V3)")
     func floor() {
         var clock = VersionClock(origin: 2)
-        let floor = Version(clock: Self.clock(1_300, 7), origin: .max)
+        let floor = GrepvineVersion(clock: Self.clock(1_300, 7), origin: .max)
         _ = clock.observe(floor.clock, at: Self.wall(1_000))
         let above = clock.next(at: Self.wall(1_000))
-        #expect(above == Version(clock: Self.clock(1_300, 8), origin: 2))
-        let far = Version(clock: Self.clock(9_000), origin: 2)
+        #expect(above == GrepvineVersion(clock: Self.clock(1_300, 8), origin: 2))
+        let far = GrepvineVersion(clock: Self.clock(9_000), origin: 2)
         let isObserved = clock.observe(far.clock, at: Self.wall(1_000))
         #expect(!isObserved)
     }
@@ -103,7 +103,7 @@ struct VersionClockTests {
     @Test("a version round-trips through its text form, and malformed text is rejected")
     func text() {
         for version in [version(0, 0), version(1, .max), version(123_456, 42)] {
-            #expect(Version(version.description) == version)
+            #expect(GrepvineVersion(version.description) == version)
         }
         let digits = String(repeating: "0", count: 16)
         for text in [
@@ -111,14 +111,14 @@ struct VersionClockTests {
             "\(digits)@\(digits)@", "\(digits) @\(digits.dropFirst())", "+00\(digits)@\(digits)",
             "+\(digits.dropFirst())@\(digits)", "\(digits)@g\(digits.dropFirst())",
         ] {
-            #expect(Version(text) == nil, "\(text)")
+            #expect(GrepvineVersion(text) == nil, "\(text)")
         }
     }
 
     @Test("versions are ordered by clock, then by origin, with zero first")
     func order() {
         let versions = [
-            Version.zero, version(0, 1), version(1, 1), version(1, 2), version(2, 0),
+            GrepvineVersion.zero, version(0, 1), version(1, 1), version(1, 2), version(2, 0),
         ]
         #expect(versions.reversed().sorted() == versions)
     }

@@ -6,13 +6,13 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
     enum Outcome: Sendable, Equatable {
         case pending
         case written(acks: Int)
-        case lost(Version)
-        case undecided(Version)
-        case failed(Failure.Code, definite: Bool)
+        case lost(GrepvineVersion)
+        case undecided(GrepvineVersion)
+        case failed(GrepvineFailure.Code, definite: Bool)
     }
 
     let name: String
-    var level = Consistency.quorum
+    var level = GrepvineConsistency.quorum
     let replies: [WriteCoordinator.Reply]
     let outcome: Outcome
 
@@ -110,7 +110,7 @@ struct WriteCoordinatorTests {
     private static let writeVersion = version(5)
 
     private static func write(
-        _ level: Consistency, owners: Int = 3,
+        _ level: GrepvineConsistency, owners: Int = 3,
         kind: WriteCoordinator.Kind = .new,
         deferredLocal: NodeID? = nil
     ) -> WriteCoordinator {

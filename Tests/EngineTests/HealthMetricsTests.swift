@@ -48,7 +48,8 @@ struct HealthMetricsTests {
 
     @Test("a node that has not joined is not ready, and reports nothing about partitions")
     func waitingNode() {
-        let samples = Self.samples(of: TestNode { $0.seeds = [Address(host: "h", port: 1)] })
+        let samples = Self.samples(
+            of: TestNode { $0.seeds = [GrepvineAddress(host: "h", port: 1)] })
         #expect(samples["ready"] == "0")
         #expect(samples["unavailable_partitions"] == nil)
         #expect(samples["node_info{name=\"n1\",zone=\"\",cluster_id=\"\"}"] == "1")

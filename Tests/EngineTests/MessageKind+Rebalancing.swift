@@ -10,7 +10,7 @@ import GrepvineStorage
 extension MessageKind {
     private static let promise = {
         var votes = RegisterVotes()
-        votes.promised = Version(clock: HybridTimestamp(rawValue: 3), origin: 5)
+        votes.promised = GrepvineVersion(clock: HybridTimestamp(rawValue: 3), origin: 5)
         return votes
     }()
 

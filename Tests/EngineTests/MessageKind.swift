@@ -18,9 +18,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     var testDescription: String { name }
 
-    private static let version = Version(clock: HybridTimestamp(rawValue: 77 << 16), origin: 5)
+    private static let version = GrepvineVersion(
+        clock: HybridTimestamp(rawValue: 77 << 16), origin: 5)
     private static let record = Record(
-        key: Key("a key"), version: version, expiry: WallTime(milliseconds: 9),
+        key: GrepvineKey("a key"), version: version, expiry: GrepvineTime(milliseconds: 9),
         contentType: .text, value: Array("some value".utf8))
     private static let partitions = PartitionSet([0, 63, 64, 1023].map { Partition(number: $0) })
     private static let digest = PartitionDigest(count: 3, low: .max, high: 1)
@@ -112,12 +113,12 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             nil, .absent(), .absent(stablePoint: version.clock, isRecovering: true),
             ReplicaReadReply(version: version, state: .tombstone),
             .evicted(upTo: HybridTimestamp(rawValue: 5)),
-            ReplicaReadReply(record, at: WallTime(milliseconds: 1)),
-            ReplicaReadReply(record, at: WallTime(milliseconds: 10), isRecovering: true),
+            ReplicaReadReply(record, at: GrepvineTime(milliseconds: 1)),
+            ReplicaReadReply(record, at: GrepvineTime(milliseconds: 10), isRecovering: true),
         ].map { ReadReplyMessage($0).encoded() }
     ) { ReadReplyMessage(decoding: $0)?.encoded() }
 
-    private static func notices(_ keys: [Key]) -> [UInt8] {
+    private static func notices(_ keys: [GrepvineKey]) -> [UInt8] {
         var bytes: [UInt8] = []
         for key in keys {
             key.bytes.withUnsafeBytes { PeerEvictionNotice.append($0, version, to: &bytes) }
@@ -247,7 +248,9 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         },
         MessageKind(
             name: "evict",
-            samples: [notices(["k"]), notices([Key([0]), "key-2", Key([7, 7, 7])])]
+            samples: [
+                notices(["k"]), notices([GrepvineKey([0]), "key-2", GrepvineKey([7, 7, 7])]),
+            ]
         ) { bytes in
             var rest = bytes
             var reencoded: [UInt8] = []
@@ -264,7 +267,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     private static let minimumVersionQuery: GrepQuery = {
         var query = GrepQuery("x")
-        query.atLeast = [.init(record.key, version), .init(Key([0, 255]), .zero)]
+        query.atLeast = [.init(record.key, version), .init(GrepvineKey([0, 255]), .zero)]
         return query
     }()
 
@@ -306,19 +309,19 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [
                 GrepBatchMessage(.overloaded).encoded(),
                 GrepBatchMessage(
-                    .complete, hits: [DocumentHit(key: "k", version: version, matchingLines: 2)]
+                    .complete, hits: [GrepHit(key: "k", version: version, matchingLines: 2)]
                 ).encoded(),
                 GrepBatchMessage(
                     number: 3, .inProgress,
                     skipped: SkippedPartitions(
                         unavailable: partitions, stale: PartitionSet([Partition(number: 9)]),
-                        missingKeys: [record.key, Key([0]), "k"]),
+                        missingKeys: [record.key, GrepvineKey([0]), "k"]),
                     work: SearchStats(fields: [1, 2, 3, 4, 5, 6, 0, .max]),
                     hits: [
-                        DocumentHit(
+                        GrepHit(
                             key: record.key, version: version, matchingLines: 1,
                             lines: [
-                                DocumentHit.Line(
+                                GrepHit.Line(
                                     number: 1, offset: 0, text: Array("a line".utf8),
                                     isMatch: true, matches: [0..<1])
                             ])
@@ -362,7 +365,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 {
                     var page = KeyspaceQueryResult()
                     (page.count, page.cursor) = (2, 3)
-                    page.keys = [Key("a"), record.key]
+                    page.keys = [GrepvineKey("a"), record.key]
                     page.totals = [.text: .init(keys: 2, expiringKeys: 1, bytes: 9), .set: .init()]
                     return page.encoded()
                 }(),
@@ -391,7 +394,9 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 ).encoded()
             ]
         ) { TransactionProgressMessage(decoding: $0)?.encoded() },
-        MessageKind(name: "chunksPinned", samples: [ChunksPinnedMessage(Key("list")).encoded()]) {
+        MessageKind(
+            name: "chunksPinned", samples: [ChunksPinnedMessage(GrepvineKey("list")).encoded()]
+        ) {
             ChunksPinnedMessage(decoding: $0)?.encoded()
         },
         MessageKind(

@@ -21,7 +21,7 @@ struct MessageTests {
         for kind in PeerMessageKind.allCases {
             let header = FrameHeader(kind: kind.rawValue, requestID: 1)
             let body = UnsafeRawBufferPointer(start: nil, count: 0)
-            test.change { $0.onFrame(header, body, from: .none) }
+            test.change { $0.handleFrame(header, body, from: .none) }
         }
         let frames = test.node.metrics.frames
         #expect(frames == UInt64(PeerMessageKind.allCases.count))
@@ -150,7 +150,7 @@ struct MessageTests {
 
     @Test("the largest timestamp overflows neither a clock nor a successor")
     func lastTimestamp() {
-        let last = Version.upperBound(HybridTimestamp(rawValue: .max))
+        let last = GrepvineVersion.upperBound(HybridTimestamp(rawValue: .max))
         #expect(last.successor(salt: 0) == last)
         var clock = VersionClock(origin: 2)
         clock.advance(last.clock)

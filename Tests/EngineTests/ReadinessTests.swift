@@ -9,7 +9,7 @@ import Testing
 
 @Suite("Readiness and diagnostics")
 struct ReadinessTests {
-    private static let seed = Address(host: "127.0.0.1", port: 1)
+    private static let seed = GrepvineAddress(host: "127.0.0.1", port: 1)
 
     @Test("a waiting node diagnoses its seeds every 30 seconds and logs the result")
     func seeds() {
@@ -138,7 +138,8 @@ struct ReadinessTests {
         let members = (1...count).map { number in
             Member(
                 id: id(number), name: "n\(number)",
-                address: Address(host: "10.0.0.\(number)", port: 7946), bootEpoch: bootEpoch)
+                address: GrepvineAddress(host: "10.0.0.\(number)", port: 7946), bootEpoch: bootEpoch
+            )
         }
         let topology = Topology.initial(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), members: members,

@@ -24,7 +24,7 @@ struct SingleNodeTests {
     @Test("a node with seeds reports what it waits for and rejects commands (P5)")
     func waits() throws {
         let test = TestNode {
-            $0.seeds = [Address(host: "127.0.0.1", port: 1)]
+            $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)]
             $0.expectedNodes = 3
         }
         let client = TestRedisClient(test)
@@ -160,7 +160,7 @@ struct SingleNodeTests {
         let reply = try client.value("SET k \(value)").text
         #expect(reply?.contains("101 bytes, the limit is 100 (max-value-size); nothing") == true)
         #expect(try client.value("SET k \(value.dropLast())") == .simple("OK"))
-        let key = String(repeating: "k", count: Key.maxLength)
+        let key = String(repeating: "k", count: GrepvineKey.maxLength)
         #expect(try client.value("SET \(key) v") == .simple("OK"))
         #expect(try client.value("GET \(key)").text == "v")
         #expect(try client.value("SET \(key)k v").text?.contains("must be 1 to 65535") == true)

@@ -26,7 +26,9 @@ struct StackDepthTests {
 
         init() {
             let members = [test.node.id, other].map { id in
-                Member(id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1))
+                Member(
+                    id: id, name: "n\(id.high)",
+                    address: GrepvineAddress(host: "h\(id.high)", port: 1))
             }
             test.node.context.topology = Topology(
                 cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 2,
@@ -98,7 +100,7 @@ struct StackDepthTests {
     func brokenLink() throws {
         try onSmallStack { pair in
             for number in 0..<Self.count {
-                let key = Key("k\(number)")
+                let key = GrepvineKey("k\(number)")
                 pair.send(.set(key, value: [1], .bytes, .never, .quorum), number * 2)
                 pair.send(.get(key, .quorum), number * 2 + 1)
             }
@@ -112,7 +114,8 @@ struct StackDepthTests {
     func sharedRepair(isDone: Bool) throws {
         try onSmallStack { pair in
             let record = Record(
-                key: "k", version: Version(clock: HybridTimestamp(TestNode.start), origin: 5),
+                key: "k",
+                version: GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 5),
                 value: [7])
             _ = pair.test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
             for number in 0..<Self.count { pair.send(.get("k", .quorum), number) }
@@ -135,7 +138,7 @@ struct StackDepthTests {
         try onSmallStack { pair in
             pair.test.node.handle(.linkDown(Self.other), at: pair.test.now)
             for number in 0..<Self.count {
-                pair.send(.set(Key("k\(number)"), value: [1], .bytes, .never, .one), number)
+                pair.send(.set(GrepvineKey("k\(number)"), value: [1], .bytes, .never, .one), number)
             }
             #expect(pair.test.node.pendingWork.hints == Int(Self.count))
             pair.test.node.handle(.linkUp(Self.other), at: pair.test.now)

@@ -17,7 +17,7 @@ struct BackpressureTests {
 
     /// The key of each read sent to the peer, by request ID.
     private final class ReadLog {
-        var keys: [UInt64: Key] = [:]
+        var keys: [UInt64: GrepvineKey] = [:]
     }
 
     private let test: TestNode
@@ -34,7 +34,8 @@ struct BackpressureTests {
         client = TestRedisClient(test)
         for key in Self.keys { _ = client.call("SET", key, value) }
         let members = [test.node.id, Self.other].map { id in
-            Member(id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1))
+            Member(
+                id: id, name: "n\(id.high)", address: GrepvineAddress(host: "h\(id.high)", port: 1))
         }
         test.node.context.topology = Topology(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 2,
@@ -56,7 +57,7 @@ struct BackpressureTests {
                     if header.kind == PeerMessageKind.read.rawValue,
                         let (_, key) = ReadMessage.decode(body)
                     {
-                        readLog.keys[header.requestID] = Key(Array(key))
+                        readLog.keys[header.requestID] = GrepvineKey(Array(key))
                     }
                     rest = UnsafeRawBufferPointer(rebasing: rest[length...])
                 }

@@ -8,10 +8,10 @@ import Testing
 
 @Suite("Records of a change feed")
 struct ChangeJSONLinesEncoderTests {
-    private static let version = Version(clock: HybridTimestamp(rawValue: 1), origin: 2)
+    private static let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 1), origin: 2)
     private static let member = #""version":"0000000000000001@0000000000000002""#
 
-    private static func set(_ value: [UInt8]?, _ type: ContentType = .text) -> ChangeEvent {
+    private static func set(_ value: [UInt8]?, _ type: GrepvineContentType = .text) -> ChangeEvent {
         .change(
             GrepvineChange(key: "k", version: version, kind: .set, contentType: type, value: value))
     }
@@ -24,8 +24,8 @@ struct ChangeJSONLinesEncoderTests {
     func records() {
         let head = #"{"type":"change","key":"k",\#(Self.member),"kind":"set","content_type":"#
         let expired = GrepvineChange(
-            key: Key([0xff]), version: Self.version, kind: .expire,
-            expiry: WallTime(milliseconds: 7))
+            key: GrepvineKey([0xff]), version: Self.version, kind: .expire,
+            expiry: GrepvineTime(milliseconds: 7))
         let cases: [(ChangeEvent, String)] = [
             (Self.set(nil, .chunkedSortedSet), head + #""zset","expiry":null}"#),
             (Self.set([]), head + #""text","expiry":null,"value":""}"#),

@@ -61,7 +61,7 @@ struct ChunkedCommandTests {
         let elements = ["1"] + (2...9).map { String(repeating: "\($0)", count: 120) }
         for element in elements { _ = run(add.replacing("@", with: element)) }
         if add.hasPrefix("XADD") { _ = run("XGROUP CREATE k 1 0") }
-        let type = node.node.store.find(Key("k"))?.contentType
+        let type = node.node.store.find(GrepvineKey("k"))?.contentType
         try #require(type?.isChunked == true)
     }
 

@@ -144,7 +144,7 @@ struct ClientTrackingTests {
         "BCAST waits for a quorum of reports, but does not count one from another topology", .long)
     func broadcastQuorum() {
         let cluster = ThreeNodeCluster.tracking("BCAST")
-        func report(_ key: Key, from index: Int) -> String {
+        func report(_ key: GrepvineKey, from index: Int) -> String {
             cluster.store(key, on: [index])
             cluster.nodes[index].node.publishChanges()
             _ = cluster.exchange()
@@ -236,7 +236,7 @@ struct ClientTrackingTests {
     func permissions() {
         let node = SecureRedisNode()
         let user = node.user("+@all ~mine:*")
-        func write(_ key: Key) -> String {
+        func write(_ key: GrepvineKey) -> String {
             let request = Request.set(key, value: [1], .bytes, .never, nil)
             let id = RequestID(session: 99, number: .max)
             node.test.node.handle(.request(request, id, deadline: nil), at: node.test.now)

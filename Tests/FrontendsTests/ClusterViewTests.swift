@@ -14,7 +14,7 @@ import Testing
 final class ClusterModeFixture {
     let test: TestNode
     let client: TestRedisClient
-    private var others: [(membership: Membership, address: Address)] = []
+    private var others: [(membership: Membership, address: GrepvineAddress)] = []
 
     static let ids = [1, 2, 3].map { NodeID(high: $0, low: 1) }
 
@@ -25,7 +25,7 @@ final class ClusterModeFixture {
             $0.respMode = .cluster
             $0.respPort = 7001
             $0.replicas = replicas
-            $0.address = Address(host: "10.0.0.1", port: 7946)
+            $0.address = GrepvineAddress(host: "10.0.0.1", port: 7946)
             $0.use(gossipPreset: "local")
         }
         client = TestRedisClient(test)
@@ -33,7 +33,7 @@ final class ClusterModeFixture {
         let members = Self.ids.enumerated().map { index, id in
             Member(
                 id: id, name: "n\(index + 1)",
-                address: Address(host: "10.0.0.\(index + 1)", port: 7946),
+                address: GrepvineAddress(host: "10.0.0.\(index + 1)", port: 7946),
                 respPort: UInt16(7001 + index))
         }
         test.node.context.topology = Topology(
@@ -60,13 +60,14 @@ final class ClusterModeFixture {
         var other = Membership(
             identity: MemberIdentity(id: Self.ids[index], bootEpoch: bootEpoch),
             name: "n\(index + 1)",
-            address: Address(host: host, port: 7946), cluster: "grepvine", metadata: metadata,
-            configuration: .local, seeds: [Address(host: "10.0.0.1", port: 7946)],
+            address: GrepvineAddress(host: host, port: 7946), cluster: "grepvine",
+            metadata: metadata,
+            configuration: .local, seeds: [GrepvineAddress(host: "10.0.0.1", port: 7946)],
             seed: UInt64(index))
         var effects: [GossipEffect] = []
         other.start(now: test.now.instant, into: &effects)
         others.removeAll { $0.membership.identity.id == Self.ids[index] }
-        others.append((other, Address(host: host, port: 7946)))
+        others.append((other, GrepvineAddress(host: host, port: 7946)))
         test.node.handle(.linkUp(Self.ids[index]), at: test.now)
         runGossip()
         test.node.effects = []
@@ -93,7 +94,7 @@ final class ClusterModeFixture {
         }
     }
 
-    private static let localAddress = Address(host: "10.0.0.1", port: 7946)
+    private static let localAddress = GrepvineAddress(host: "10.0.0.1", port: 7946)
 
     private func with(
         _ index: Int, _ act: (inout Membership, Instant, inout [GossipEffect]) -> Void
@@ -209,7 +210,7 @@ struct ClusterViewTests {
                 settings: MemberSettings(NodeConfiguration()), isInSync: isInSync,
                 knowsNonEvictingMember: true, marker: ProgressMarker())
             _ = test.change {
-                $0.reporter.handle(MemberReportMessage(report), from: peer, &$0.context)
+                $0.reporter.handle(MemberReportMessage(report), from: peer, $0.context)
             }
             #expect(try (cluster.slots().masters[7003] != nil) == isInSync)
         }
@@ -218,7 +219,7 @@ struct ClusterViewTests {
     @Test("a single node on loopback names the address that the client connected to")
     func wildcard() {
         let client = TestRedisClient(TestNode())
-        client.session.localAddress = Address(host: "10.0.0.9", port: 7379)
+        client.session.localAddress = GrepvineAddress(host: "10.0.0.9", port: 7379)
         for subcommand in ["SLOTS", "SHARDS", "NODES"] {
             let reply = client.call("CLUSTER", subcommand)
             #expect(reply.contains("10.0.0.9") && !reply.contains("127.0.0.1"), "\(reply)")
@@ -250,7 +251,7 @@ struct ClusterViewTests {
     func ownKeys() throws {
         let keys = (0..<300).map { "key:\($0)" }
         let cluster = ClusterModeFixture(keys: keys)
-        let mine = keys.filter { Slot(of: Key($0)).partition.number / 64 % 3 == 0 }
+        let mine = keys.filter { Slot(of: GrepvineKey($0)).partition.number / 64 % 3 == 0 }
         #expect(try cluster.client.value("DBSIZE") == .integer(Int64(mine.count)))
         var found: Set<String> = []
         var cursor = "0"

@@ -25,7 +25,7 @@ struct DirectClientTests {
             var portions: [[UInt8]] = []
             while !input.isEmpty, session.wantsInput, portions.count < 100 {
                 var output = IOBuffer()
-                session.receive(&input, node: &test.node, output: &output)
+                session.receive(&input, node: test.node, output: &output)
                 portions.append(output.bytes)
             }
             return portions
@@ -33,7 +33,7 @@ struct DirectClientTests {
     }
 
     private static func record(bytes: Int) -> [UInt8] {
-        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 2)
+        let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 2)
         return Record(key: "k", version: version, value: Array(repeating: 7, count: bytes))
             .encoded()
     }

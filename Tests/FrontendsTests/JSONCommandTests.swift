@@ -10,7 +10,7 @@ struct JSONCommandTests {
     private func run(_ line: String, on text: String?) -> (reply: String, value: String?) {
         var value = text.map { StoredValue(Array($0.utf8)) }
         let context = AtomicCommand.Context(
-            now: WallTime(milliseconds: 0), maxValueSize: 10_000, pathType: JSONQuery.self)
+            now: GrepvineTime(milliseconds: 0), maxValueSize: 10_000, pathType: JSONQuery.self)
         let command = AtomicCommand(("json." + line).split(separator: " ").map { Array($0.utf8) })
         let reply =
             switch command.apply(to: &value, context) {

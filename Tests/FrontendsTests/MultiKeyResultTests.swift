@@ -6,11 +6,11 @@ import Testing
 @Suite("Errors of multi-key commands")
 struct MultiKeyResultTests {
     private static let rejected = Response.failure(
-        Failure(.overloaded, cause: "full", outcome: .notApplied))
+        GrepvineFailure(.overloaded, cause: "full", outcome: .notApplied))
     private static let uncertain = Response.failure(
-        Failure(.timedOut, cause: "late", outcome: .unknown))
+        GrepvineFailure(.timedOut, cause: "late", outcome: .unknown))
     private static let written = Response.written(
-        WriteReceipt(version: .zero, acks: 1, owners: 1, existed: false))
+        GrepvineWriteReceipt(version: .zero, acks: 1, owners: 1, existed: false))
 
     private func error(_ responses: Response...) -> String? {
         var result = MultiKeyResult()

@@ -48,9 +48,9 @@ struct PrefixListingTests {
 
         func store(_ names: [String], change: (inout Record) -> Void = { _ in }) {
             clock += 1
-            let version = Version(clock: HybridTimestamp(rawValue: clock), origin: 8)
+            let version = GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 8)
             for name in names {
-                var record = Record(key: Key(name), version: version, value: [1])
+                var record = Record(key: GrepvineKey(name), version: version, value: [1])
                 change(&record)
                 let (bytes, partition) = (record.encoded(), Partition(of: record.key))
                 for test in cluster.nodes
@@ -65,7 +65,7 @@ struct PrefixListingTests {
             for test in cluster.nodes {
                 for _ in 0..<40 {
                     test.change { $0.replica.beginMaintenance($0.context) }
-                    test.change { $0.indexer.tick(&$0.context, &$0.replica) }
+                    test.change { $0.indexer.tick($0.context, $0.replica) }
                     let effects = test.effects
                     test.node.effects = []
                     for case .index(let task) in effects {

@@ -11,7 +11,8 @@ import Testing
 struct ProtocolVersionTests {
     private let test = TestNode()
     private let other = Member(
-        id: NodeID(high: 2, low: 2), name: "n2", address: Address(host: "10.0.0.2", port: 7946),
+        id: NodeID(high: 2, low: 2), name: "n2",
+        address: GrepvineAddress(host: "10.0.0.2", port: 7946),
         state: .joining)
 
     /// Returns a client's session after its handshake.
@@ -22,7 +23,7 @@ struct ProtocolVersionTests {
         var output = IOBuffer()
         input.appendFrame(
             FrameHeader(kind: FrameKind.hello.rawValue, requestID: 0), body: hello.encoded())
-        session.receive(&input, node: &test.node, output: &output)
+        session.receive(&input, node: test.node, output: &output)
         return session
     }
 

@@ -23,7 +23,7 @@ struct PubSubGapTests {
     }
 
     private func announcePeers(
-        to test: TestNode, liveness: MemberStatus.Liveness = .dead, bootEpoch: (NodeID) -> UInt64
+        to test: TestNode, liveness: GrepvineMember.Liveness = .dead, bootEpoch: (NodeID) -> UInt64
     ) {
         let updates = test.node.peers.all.map {
             MembershipUpdate(
@@ -40,7 +40,7 @@ struct PubSubGapTests {
 
     private func publish(_ text: String) {
         cluster.nodes[1].change {
-            $0.pubSub.publish(Array(text.utf8), to: Array("news".utf8), nil, &$0.context)
+            $0.pubSub.publish(Array(text.utf8), to: Array("news".utf8), nil, $0.context)
         }
         _ = cluster.exchange()
     }
@@ -157,8 +157,8 @@ struct PubSubGapTests {
             test.node.effects = []
             test.change {
                 $0.pubSub.handle(
-                    request, .none, RequestID(session: 5, number: 1), &$0.context,
-                    &$0.replica)
+                    request, .none, RequestID(session: 5, number: 1), $0.context,
+                    $0.replica)
             }
             guard case .reply(let response, _)? = test.effects.last else { return nil }
             return response
@@ -205,7 +205,7 @@ struct PubSubGapTests {
         _ = TestRedisClient(cluster.nodes[2]).call("SUBSCRIBE", "__keyevent@0__:set")
         subscribe(to: channel)
         // The store records at most 10,000 changes for one event.
-        for number in 0...10_000 { cluster.store(Key("k\(number)"), on: [1]) }
+        for number in 0...10_000 { cluster.store(GrepvineKey("k\(number)"), on: [1]) }
         cluster.run(for: .milliseconds(1200))
         _ = cluster.client.proceed()
         #expect(cluster.client.isClosed == isClosed)

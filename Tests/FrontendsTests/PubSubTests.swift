@@ -14,7 +14,7 @@ struct PubSubTests {
 
     private func publish(_ text: String, to channel: String) {
         client.test.change {
-            $0.pubSub.publish(Array(text.utf8), to: Array(channel.utf8), nil, &$0.context)
+            $0.pubSub.publish(Array(text.utf8), to: Array(channel.utf8), nil, $0.context)
         }
     }
 

@@ -12,7 +12,7 @@ struct RPCAccessTests {
     private static let team = Role.write.rules(prefixes: ["team/"])
 
     /// Returns a request with the opcode. A new opcode does not compile until it has one.
-    private static func request(_ opcode: Request.Opcode, key: Key) -> Request {
+    private static func request(_ opcode: Request.Opcode, key: GrepvineKey) -> Request {
         switch opcode {
         case .get: .get(key, nil)
         case .trackedGet: .trackedGet(key)
@@ -82,7 +82,7 @@ struct RPCAccessTests {
             #expect(try client.failure(of: Self.request(opcode, key: "team/n")) == nil, "\(opcode)")
         }
         guard case .hits(let batch) = try client.call(.grep(GrepQuery("needle"))) else {
-            throw Failure(.badRequest, "no hits")
+            throw GrepvineFailure(.badRequest, "no hits")
         }
         #expect(batch.hits.map(\.key) == ["team/a"])
         var query = GrepQuery("needle")
@@ -119,7 +119,7 @@ struct RPCAccessTests {
     func beforeTopology() throws {
         let token = try SecureTestNode().token(Self.team)
         let test = TestNode {
-            ($0.seeds, $0.expectedNodes) = ([Address(host: "127.0.0.1", port: 1)], 3)
+            ($0.seeds, $0.expectedNodes) = ([GrepvineAddress(host: "127.0.0.1", port: 1)], 3)
             $0.requiresAuthentication = true
         }
         for credentials in [
@@ -182,7 +182,7 @@ struct RPCAccessTests {
         input.appendFrame(header, body: [1])
         var session = RPCSession(id: 3, address: "test")
         var output = IOBuffer()
-        session.receive(&input, node: &test.node, output: &output)
+        session.receive(&input, node: test.node, output: &output)
         #expect("\(test.effects)".contains("compressed frame before the handshake"))
         #expect(large.encoded().first == 0x98)
     }
@@ -234,12 +234,14 @@ struct RPCAccessTests {
         }
     }
 
-    private static func record(_ key: Key, ahead: Int, in test: TestNode, kind: RecordKind = .value)
+    private static func record(
+        _ key: GrepvineKey, ahead: Int, in test: TestNode, kind: RecordKind = .value
+    )
         -> [UInt8]
     {
         let clock = HybridTimestamp(test.now.wall + .milliseconds(ahead))
         return Record(
-            key: key, version: Version(clock: clock, origin: 2), kind: kind,
+            key: key, version: GrepvineVersion(clock: clock, origin: 2), kind: kind,
             value: kind == .value ? Array("new".utf8) : []
         ).encoded()
     }
@@ -290,7 +292,8 @@ struct RPCAccessTests {
             let record = Self.record("team/a", ahead: ahead, in: node.test)
             _ = client.send(.write, WriteMessage().encoded(with: record), clock: clock.rawValue)
             _ = try client.call(.get("team/a", nil), clock: clock.rawValue)
-            _ = try client.call(.delete("team/a", nil, retrying: Version(clock: clock, origin: 4)))
+            _ = try client.call(
+                .delete("team/a", nil, retrying: GrepvineVersion(clock: clock, origin: 4)))
         }
         let lead = node.test.node.context.clockForClients.wall - node.test.now.wall
         #expect(lead > .zero && lead <= .milliseconds(250))
@@ -328,7 +331,7 @@ struct RPCAccessTests {
         _ = try node.token(Self.team)
         guard case .topology(let topology) = try node.admin.call(.topology),
             case .topologyReport(let report) = try node.admin.call(.topologyReport(after: nil))
-        else { throw Failure(.badRequest, "no topology") }
+        else { throw GrepvineFailure(.badRequest, "no topology") }
         #expect(node.test.topology?.settings.accounts.count == 1)
         #expect(topology.settings.accounts.isEmpty && report.topology.settings.accounts.isEmpty)
     }

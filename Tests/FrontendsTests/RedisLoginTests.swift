@@ -110,7 +110,7 @@ struct RedisLoginTests {
 
     @Test("a node without authentication accepts the default user before its cluster has formed")
     func beforeFormation() {
-        let client = TestRedisClient(TestNode { $0.seeds = [Address(host: "h2", port: 1)] })
+        let client = TestRedisClient(TestNode { $0.seeds = [GrepvineAddress(host: "h2", port: 1)] })
         #expect(client.test.topology == nil)
         #expect(client.call("AUTH", "default", "anything") == "+OK\r\n")
         #expect(client.session.caller.proof == .anonymous(isProvisional: true))

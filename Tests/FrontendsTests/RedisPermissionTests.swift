@@ -106,7 +106,7 @@ struct RedisPermissionTests {
         var input = IOBuffer()
         var output = IOBuffer()
         input.append(TestRedisClient.command(["EXEC"]))
-        client.session.receive(&input, node: &node.test.node, output: &output)
+        client.session.receive(&input, node: node.test.node, output: &output)
         // Hold the transaction's reply back while the rights change.
         let held = node.test.effects
         node.test.node.effects = []

@@ -20,7 +20,9 @@ struct ScopedListingTests {
 
         init(_ keys: [String], owners: Int = 3, rules: String = "+@all ~team/* db=0") throws {
             cluster = ThreeNodeCluster(owners: owners)
-            for key in keys { cluster.store(Key(key), on: Array([1, 2, 0].prefix(owners))) }
+            for key in keys {
+                cluster.store(GrepvineKey(key), on: Array([1, 2, 0].prefix(owners)))
+            }
             var user = Account(name: "ann")
             for rule in ("on " + rules).split(separator: " ") {
                 try user.apply(String(rule)) { _ in true }
@@ -52,7 +54,7 @@ struct ScopedListingTests {
         }
     }
 
-    private static let slot = Slot(of: Key("{x}").bytes.span.bytes).number
+    private static let slot = Slot(of: GrepvineKey("{x}").bytes.span.bytes).number
 
     @Test(
         "the reply is the same whether or not other keys exist",

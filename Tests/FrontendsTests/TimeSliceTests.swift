@@ -30,7 +30,8 @@ struct TimeSliceTests {
     @Test("the node postpones a slow round until the next slice")
     func postponedRound() {
         let client = TestRedisClient(test)
-        let request = Request.atomic(Key(Array("k".utf8)), AtomicCommand("setrange", "9000", "x"))
+        let request = Request.atomic(
+            GrepvineKey(Array("k".utf8)), AtomicCommand("setrange", "9000", "x"))
         test.node.context.slice.finish()
         test.node.handle(
             .request(request, RequestID(session: 1, number: 99), deadline: nil), at: test.now)
@@ -44,7 +45,7 @@ struct TimeSliceTests {
     func postponedProbe() {
         let blocked = TestRedisClient(test)
         #expect(blocked.call("BLPOP", "l", "other", "0").isEmpty)
-        let push = Request.atomic(Key(Array("l".utf8)), AtomicCommand("rpush", "a"))
+        let push = Request.atomic(GrepvineKey(Array("l".utf8)), AtomicCommand("rpush", "a"))
         test.node.handle(
             .request(push, RequestID(session: 1, number: 9), deadline: nil), at: test.now)
         test.node.context.slice.finish()
@@ -57,10 +58,10 @@ struct TimeSliceTests {
 
     @Test("a burst of messages to many subscribers is delivered in order over several turns")
     func fanOut() {
-        func publish(on node: inout Node) {
+        func publish(on node: Node) {
             for client in UInt64(1)...1000 { node.subscribe(client, to: .channel, [1]) }
             for number in UInt8(0)..<53 {
-                node.pubSub.publish([number], to: [1], nil, &node.context)
+                node.pubSub.publish([number], to: [1], nil, node.context)
             }
         }
         func received() -> [UInt8] {
@@ -69,7 +70,7 @@ struct TimeSliceTests {
             test.node.effects = []
             return bytes
         }
-        publish(on: &test.node)
+        publish(on: test.node)
         let first = received()
         test.advance(.milliseconds(1))
         let all = first + received()

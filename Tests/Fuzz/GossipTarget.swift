@@ -57,7 +57,8 @@ enum GossipTarget: FuzzTarget {
     static var seeds: [[UInt8]] {
         let recorded = recordedDatagrams()
         let update = MembershipUpdate(
-            id: NodeID(high: 3, low: 1), name: "n3", address: Address(host: "10.0.0.3", port: 1),
+            id: NodeID(high: 3, low: 1), name: "n3",
+            address: GrepvineAddress(host: "10.0.0.3", port: 1),
             state: MemberState(bootEpoch: 7, incarnation: 1, liveness: .suspect),
             accusers: [sender],
             versionedMetadata: VersionedMetadata(version: 1, metadata: MemberMetadata()))
@@ -83,7 +84,7 @@ enum GossipTarget: FuzzTarget {
     /// Lets a second node join, and returns its first datagrams as parts.
     private static func recordedDatagrams() -> [[UInt8]] {
         let node = makeNode()
-        let address = Address(host: "10.0.0.1", port: 7946)
+        let address = GrepvineAddress(host: "10.0.0.1", port: 7946)
         let other = TestNode(id: sender) { $0.seeds = [address] }
         var parts: [[UInt8]] = []
         for _ in 0..<50 {

@@ -77,7 +77,7 @@ enum PatternTarget: FuzzTarget {
         guard var matcher = try? LineMatcher(query) else { return }
         _ = try? TrigramPlan(query)
         let document = input[1]
-        let hit = matcher.search(document.span.bytes, key: Key("k"), version: .zero)
+        let hit = matcher.search(document.span.bytes, key: GrepvineKey("k"), version: .zero)
         let hasMatch = matcher.hasMatch(in: document.span.bytes)
         precondition(hasMatch == (hit != nil), "search and hasMatch disagree")
     }

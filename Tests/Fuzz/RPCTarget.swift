@@ -80,7 +80,7 @@ final class RPCTarget: FuzzTarget {
         let test = test
         // A reply can let the session continue, as after a login.
         for _ in 0..<2 {
-            session.receive(&input, node: &test.node, output: &output)
+            session.receive(&input, node: test.node, output: &output)
             deliverReplies()
         }
     }
@@ -108,7 +108,7 @@ final class RPCTarget: FuzzTarget {
     }
 
     static var seeds: [[UInt8]] {
-        let key = Key("a")
+        let key = GrepvineKey("a")
         var followed = ChangeQuery()
         (followed.start, followed.grep) = (.existing, GrepQuery("a+"))
         var resumed = ChangeQuery()
@@ -134,7 +134,7 @@ final class RPCTarget: FuzzTarget {
             .access(.createToken(rules: ["+get"], lifetime: .seconds(1), comment: "c")),
         ]
         let record = Record(
-            key: key, version: Version(clock: HybridTimestamp(TestNode.start), origin: 8),
+            key: key, version: GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 8),
             value: [49]
         ).encoded()
         let parts =

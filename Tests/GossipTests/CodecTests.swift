@@ -33,15 +33,16 @@ struct CodecTests {
 
     static let updates: [MembershipUpdate] = [
         MembershipUpdate(
-            id: NodeID(high: 1, low: 2), name: "rose", address: Address(host: "::1", port: 1),
+            id: NodeID(high: 1, low: 2), name: "rose",
+            address: GrepvineAddress(host: "::1", port: 1),
             state: MemberState(bootEpoch: 5, incarnation: 6, liveness: .alive),
             versionedMetadata: VersionedMetadata(version: 9, metadata: metadata)),
         MembershipUpdate(
-            id: NodeID(high: 1, low: 3), name: "", address: Address(host: "h", port: 65535),
+            id: NodeID(high: 1, low: 3), name: "", address: GrepvineAddress(host: "h", port: 65535),
             state: MemberState(bootEpoch: 5, incarnation: 6, liveness: .suspect),
             accusers: (0..<4).map { NodeID(high: 9, low: $0) }),
         MembershipUpdate(
-            id: NodeID(high: 1, low: 4), name: "x", address: Address(host: "h", port: 2),
+            id: NodeID(high: 1, low: 4), name: "x", address: GrepvineAddress(host: "h", port: 2),
             state: MemberState(
                 bootEpoch: GossipLimit.maxCounter, incarnation: GossipLimit.maxCounter,
                 liveness: .dead)),
@@ -108,7 +109,7 @@ struct CodecTests {
                 corrupted[index] ^= mask
                 #expect(Self.envelope.unwrap(corrupted[...]) == .corrupt)
                 var effects: [GossipEffect] = []
-                let source = Address(host: "x", port: 1)
+                let source = GrepvineAddress(host: "x", port: 1)
                 node.receive(corrupted, from: source, now: .start, into: &effects)
                 #expect(effects == [.rejected(.undecodable(from: source))])
             }
@@ -129,7 +130,7 @@ struct CodecTests {
     func bounds() {
         let excessive: [(inout MembershipUpdate) -> Void] = [
             { $0.name = String(repeating: "n", count: GossipLimit.maxMemberNameLength + 1) },
-            { $0.address = Address(host: String(repeating: "h", count: 254), port: 1) },
+            { $0.address = GrepvineAddress(host: String(repeating: "h", count: 254), port: 1) },
             { $0.state.incarnation = GossipLimit.maxCounter + 1 },
             { $0.state.bootEpoch = GossipLimit.maxCounter + 1 },
             { $0.versionedMetadata?.version = GossipLimit.maxCounter + 1 },
@@ -165,7 +166,8 @@ struct CodecTests {
     static func node() -> Membership {
         var node = Membership(
             identity: MemberIdentity(id: NodeID(high: 1, low: 1), bootEpoch: 1), name: "n",
-            address: Address(host: "n", port: 1), cluster: "garden", metadata: MemberMetadata(),
+            address: GrepvineAddress(host: "n", port: 1), cluster: "garden",
+            metadata: MemberMetadata(),
             configuration: .lan, seeds: [], seed: 1)
         var effects: [GossipEffect] = []
         node.start(now: .start, into: &effects)
@@ -190,7 +192,8 @@ struct CodecTests {
                 Bool.random(using: &generator)
                 ? Self.envelope.wrap(Self.mutated(&generator)) : HeartbeatTests.mutated(&generator)
             now = now + .milliseconds(Int64.random(in: 0...400, using: &generator))
-            let source = Address(host: "x", port: UInt16.random(in: 1...5, using: &generator))
+            let source = GrepvineAddress(
+                host: "x", port: UInt16.random(in: 1...5, using: &generator))
             node.receive(wrapped, from: source, now: now, into: &effects)
             node.wake(now: now, into: &effects)
             for effect in effects {

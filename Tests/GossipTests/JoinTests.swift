@@ -63,7 +63,7 @@ struct JoinTests {
         var network = TestNetwork(seed: 6)
         network.form(12)
         let envelope = GossipDatagramFraming(cluster: "test")
-        let stranger = Address(host: "elsewhere", port: 7999)
+        let stranger = GrepvineAddress(host: "elsewhere", port: 7999)
         let messages: [GossipMessage] = [
             .pull(nonce: 1, after: nil), .ping(nonce: 2, target: TestNetwork.id(0), digest: 9),
             .ack(nonce: 3, digest: 9, healthy: true), .gossip, .table(nonce: 4, next: nil),

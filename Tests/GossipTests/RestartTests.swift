@@ -36,7 +36,7 @@ struct RestartTests {
         var network = TestNetwork(seed: 1)
         network.form(3)
         // The node advertises another address than the one that its datagrams come from.
-        let source = Address(host: "10.9.9.9", port: 7000)
+        let source = GrepvineAddress(host: "10.9.9.9", port: 7000)
         network.with(0) { node, now, _ in
             var effects: [GossipEffect] = []
             node.challenge(source, now: now, into: &effects)

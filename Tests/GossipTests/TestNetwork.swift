@@ -60,8 +60,8 @@ struct TestNetwork {
         NodeID(high: UInt64(index) &* 0x9e37_79b9_7f4a_7c15, low: UInt64(index))
     }
 
-    static func address(_ index: Int) -> Address {
-        Address(host: "10.0.0.\(index)", port: UInt16(7000 + index))
+    static func address(_ index: Int) -> GrepvineAddress {
+        GrepvineAddress(host: "10.0.0.\(index)", port: UInt16(7000 + index))
     }
 }
 
@@ -75,7 +75,8 @@ extension TestNetwork {
             identity: MemberIdentity(id: Self.id(identity ?? index), bootEpoch: bootEpoch),
             name: "node\(index)", address: Self.address(index), cluster: cluster,
             metadata: metadata, configuration: configuration,
-            seeds: seeds.map(Self.address) + names.keys.sorted().map { Address(host: $0, port: 1) },
+            seeds: seeds.map(Self.address)
+                + names.keys.sorted().map { GrepvineAddress(host: $0, port: 1) },
             seed: generator.next())
         node.restoreMembers(remembered, now: now)
         nodes[index] = node
@@ -200,7 +201,7 @@ extension TestNetwork {
         }
     }
 
-    func liveness(of subject: Int, at index: Int) -> MemberStatus.Liveness? {
+    func liveness(of subject: Int, at index: Int) -> GrepvineMember.Liveness? {
         nodes[index]?.member(Self.id(subject))?.liveness
     }
 

@@ -93,9 +93,9 @@ struct CommandSequence {
 
     private static func write(_ command: [String], to test: TestNode) {
         let text: String = command[3...].joined()
-        let type = ContentType(rawValue: UInt8(command[2]) ?? 0)
+        let type = GrepvineContentType(rawValue: UInt8(command[2]) ?? 0)
         let request = Request.set(
-            Key(Array(command[1].utf8)), value: Array(text.utf8), type, .never, nil)
+            GrepvineKey(Array(command[1].utf8)), value: Array(text.utf8), type, .never, nil)
         // The Redis connection ignores the reply, because it has no request with this number.
         let id = RequestID(session: 1, number: 1 << 40)
         test.node.handle(.request(request, id, deadline: nil), at: test.now)

@@ -12,13 +12,13 @@ import Testing
 final class EncryptedGossipNode {
     let test: TestNode
     let vault: KeyVault
-    static let address = Address(host: "10.0.0.9", port: 7946)
+    static let address = GrepvineAddress(host: "10.0.0.9", port: 7946)
     /// The datagrams sent and events logged since each list was last cleared.
     private(set) var sent: [[UInt8]] = []
     private(set) var logged: [LogEvent] = []
 
-    static func key(_ number: UInt8) -> SecretKey {
-        guard let key = SecretKey([UInt8](repeating: number, count: 32)) else {
+    static func key(_ number: UInt8) -> GrepvineSecretKey {
+        guard let key = GrepvineSecretKey([UInt8](repeating: number, count: 32)) else {
             preconditionFailure("a 32-byte key is always valid")
         }
         return key
@@ -35,8 +35,8 @@ final class EncryptedGossipNode {
     }
 
     init(
-        _ encryption: GossipEncryption = .require, keys: [UInt8] = [1], primary: UInt8 = 1,
-        cluster: String = "grepvine", seeds: [Address] = []
+        _ encryption: NodeGossipEncryption = .require, keys: [UInt8] = [1], primary: UInt8 = 1,
+        cluster: String = "grepvine", seeds: [GrepvineAddress] = []
     ) {
         let content = Self.content(keys, primary: primary)
         vault = KeyVault(cluster: cluster, content, nonce: 1 << 90)
@@ -50,7 +50,7 @@ final class EncryptedGossipNode {
     }
 
     /// Delivers a datagram in its wire format.
-    func receive(_ wire: [UInt8], from address: Address = EncryptedGossipNode.address) {
+    func receive(_ wire: [UInt8], from address: GrepvineAddress = EncryptedGossipNode.address) {
         test.node.handle(vault.event(for: wire, from: address), at: test.now)
         drainEffects()
     }

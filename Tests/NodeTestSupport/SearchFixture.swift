@@ -8,7 +8,7 @@ import GrepvineSearch
 final class SearchFixture {
     var store: RecordStore
     /// The expected contents of the store.
-    private(set) var documents: [Key: (value: [UInt8], version: Version)] = [:]
+    private(set) var documents: [GrepvineKey: (value: [UInt8], version: GrepvineVersion)] = [:]
     private var clock: UInt64 = 1
     /// Index tasks that were scheduled and have not run yet.
     private var tasks: [TrigramIndexTask] = []
@@ -27,19 +27,20 @@ final class SearchFixture {
         self.blockSize = blockSize
     }
 
-    func set(_ key: Key, _ value: [UInt8]) {
+    func set(_ key: GrepvineKey, _ value: [UInt8]) {
         let version = merge(key, .value, value)
         documents[key] = (value, version)
     }
 
-    func delete(_ key: Key) {
+    func delete(_ key: GrepvineKey) {
         _ = merge(key, .tombstone, [])
         documents[key] = nil
     }
 
-    private func merge(_ key: Key, _ kind: RecordKind, _ value: [UInt8]) -> Version {
+    private func merge(_ key: GrepvineKey, _ kind: RecordKind, _ value: [UInt8]) -> GrepvineVersion
+    {
         clock += 1
-        let version = Version(clock: HybridTimestamp(rawValue: clock), origin: 1)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 1)
         let outcome = key.bytes.withUnsafeBytes { key in
             value.withUnsafeBytes { value in
                 let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
@@ -101,8 +102,8 @@ final class SearchFixture {
 
     static func run(
         _ query: GrepQuery, _ snapshot: [SegmentSnapshot],
-        partitions: PartitionSet = PartitionSet(Partition.all), after: Key? = nil
-    ) throws -> (hits: [DocumentHit], work: SearchStats) {
+        partitions: PartitionSet = PartitionSet(Partition.all), after: GrepvineKey? = nil
+    ) throws -> (hits: [GrepHit], work: SearchStats) {
         let (hits, last) = try report(query, snapshot, partitions: partitions, after: after)
         return (hits, last.work)
     }
@@ -110,15 +111,15 @@ final class SearchFixture {
     /// Runs a search to completion and returns all hits and the last report.
     static func report(
         _ query: GrepQuery, _ snapshot: [SegmentSnapshot],
-        partitions: PartitionSet = PartitionSet(Partition.all), after: Key? = nil
-    ) throws -> (hits: [DocumentHit], last: SearchResultBatch) {
+        partitions: PartitionSet = PartitionSet(Partition.all), after: GrepvineKey? = nil
+    ) throws -> (hits: [GrepHit], last: SearchResultBatch) {
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: partitions,
                 after: after.map { GrepPosition(key: $0) },
-                time: WallTime(milliseconds: 1), snapshot: snapshot, timeout: .seconds(60),
+                time: GrepvineTime(milliseconds: 1), snapshot: snapshot, timeout: .seconds(60),
                 maxBytes: query.maxBytes))
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         while true {
             let report = search.report(shouldStop: { false }, shouldYield: { false })
             hits += report.hits
@@ -129,8 +130,8 @@ final class SearchFixture {
     /// Returns the reference result, computed by matching each document in turn.
     func expected(
         _ query: GrepQuery, partitions: PartitionSet = PartitionSet(Partition.all),
-        after: Key? = nil
-    ) throws -> [DocumentHit] {
+        after: GrepvineKey? = nil
+    ) throws -> [GrepHit] {
         var matcher = try LineMatcher(query)
         var hits = HitList()
         for key in documents.keys.sorted() {

@@ -41,7 +41,7 @@ final class SecureRedisNode {
             }
             test.advance(.milliseconds(50))
         }
-        throw Failure(.timedOut, "the node did not reply")
+        throw GrepvineFailure(.timedOut, "the node did not reply")
     }
 }
 
@@ -57,5 +57,5 @@ extension TestRedisClient {
     }
 
     /// Applies the current users to the connection. Returns false if it must be closed.
-    func revalidate() -> Bool { session.revalidate(node: &test.node) }
+    func revalidate() -> Bool { session.revalidate(node: test.node) }
 }

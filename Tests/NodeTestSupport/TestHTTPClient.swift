@@ -20,10 +20,10 @@ final class TestHTTPClient {
         (self.test, session.origin) = (test, origin)
     }
 
-    func revalidate() -> Bool { session.revalidate(node: &test.node, output: &output) }
+    func revalidate() -> Bool { session.revalidate(node: test.node, output: &output) }
 
     /// Notifies the session that the node is shutting down.
-    func drain() { session.drain(node: &test.node, output: &output) }
+    func drain() { session.drain(node: test.node, output: &output) }
 
     var isClosing: Bool { session.isClosing }
     var isStreaming: Bool { session.hasRequest }
@@ -50,7 +50,7 @@ final class TestHTTPClient {
         var hasWork = true
         while hasWork || before != (input.count, output.count) {
             before = (input.count, output.count)
-            session.receive(&input, node: &test.node, output: &output)
+            session.receive(&input, node: test.node, output: &output)
             hasWork = drainEffects() || session.hasYielded && !output.isBacklogged
         }
         session.answered.record(in: &test.node.metrics.operations, at: test.now.instant)
@@ -70,7 +70,7 @@ final class TestHTTPClient {
 
     /// Disconnects the client.
     func close() {
-        session.close(node: &test.node)
+        session.close(node: test.node)
         test.node.handle(.sessionClosed(11), at: test.now)
         drainEffects()
     }
@@ -84,10 +84,10 @@ final class TestHTTPClient {
             test.node.effects = []
             for effect in effects {
                 if case .reply(let response, let id) = effect, id.session == 11 {
-                    session.deliver(response, id.number, node: &test.node, output: &output)
+                    session.deliver(response, id.number, node: test.node, output: &output)
                     hasDelivered = true
                 } else if case .keys(let keys, let id) = effect, id.session == 11 {
-                    session.deliver(keys, id.number, node: &test.node, output: &output)
+                    session.deliver(keys, id.number, node: test.node, output: &output)
                     hasDelivered = true
                 } else if case .log(let event) = effect, event.name == "http-request" {
                     log = log.suffix(99) + [event]

@@ -22,7 +22,7 @@ final class TestNode {
     private(set) var cancelledSearches = 0
 
     /// The wall time at which tests start, far enough from the epoch that earlier times exist.
-    static let start = WallTime(milliseconds: 1_767_323_045_000)
+    static let start = GrepvineTime(milliseconds: 1_767_323_045_000)
 
     init(
         id: NodeID = NodeID(high: 1, low: 1),
@@ -40,9 +40,9 @@ final class TestNode {
     }
 
     /// Runs `body` on the node, then dispatches the resulting events to its components.
-    func change<Result>(_ body: (inout Node) -> Result) -> Result {
+    func change<Result>(_ body: (Node) -> Result) -> Result {
         defer { node.dispatchEvents() }
-        return body(&node)
+        return body(node)
     }
 
     /// Advances time, waking the node at each of its deadlines and running its compression jobs.
@@ -83,7 +83,7 @@ final class TestNode {
     var topology: Topology? { node.topology }
     var notReadyReason: String? { node.notReadyReason }
     var metrics: NodeMetrics { node.metrics }
-    var members: [MemberStatus] { node.members() }
+    var members: [GrepvineMember] { node.members() }
     var effects: [NodeEffect] { node.effects }
     /// The values of the samples in `/metrics`, by their names and labels without `grepvine_`.
     var samples: [String: String] {
@@ -101,7 +101,7 @@ final class TestNode {
         switch effect {
         case .search(let task): searches.submit(task, now: now.instant)
         case .credentials(let task): node.handle(.credentials(task.run()), at: now)
-        case .decode(let task, let id): node.context.effects.append(.reply(task(), id))
+        case .decode(let task, let id): node.context.perform(.reply(task(), id))
         case .compress(let job): node.handle(.compressed(job.run()), at: now)
         case .execute(let task):
             let execution = task.perform(clock: nil) { node.localValue(of: $0) }
@@ -147,7 +147,9 @@ final class TestNode {
     }
 
     /// Steps the wall clock without changing the monotonic clock.
-    func setWall(_ time: WallTime) { now = MonotonicAndWallTime(instant: now.instant, wall: time) }
+    func setWall(_ time: GrepvineTime) {
+        now = MonotonicAndWallTime(instant: now.instant, wall: time)
+    }
 }
 
 /// A Redis client's connection to a test node.
@@ -176,7 +178,7 @@ final class TestRedisClient {
 
     /// Resumes processing buffered input and returns the new output.
     func proceed() -> String {
-        session.receive(&input, node: &test.node, output: &output)
+        session.receive(&input, node: test.node, output: &output)
         deliver()
         session.answered.record(
             in: &test.node.metrics.operations, at: test.now.instant + writeDelay)
@@ -212,18 +214,18 @@ final class TestRedisClient {
             var replies = FastPathReplies()
             swap(&replies, &test.node.context.replies.fastPath)
             for reply in replies.replies {
-                session.deliver(reply, of: replies, node: &test.node, output: &output)
+                session.deliver(reply, of: replies, node: test.node, output: &output)
             }
         }
-        _ = session.refill(&output, node: &test.node)
+        _ = session.refill(&output, node: test.node)
     }
 
     private func perform(_ effect: NodeEffect) {
         switch effect {
         case .reply(let response, let id):
-            session.deliver(response, id.number, node: &test.node, output: &output)
+            session.deliver(response, id.number, node: test.node, output: &output)
         case .keys(let page, let id):
-            session.deliver(page, id.number, node: &test.node, output: &output)
+            session.deliver(page, id.number, node: test.node, output: &output)
         case .message(let message, let client) where client == session.id:
             session.deliver(message, test.node.context.budget.shared, output: &output)
         case .invalidation(let message, let client) where client == session.id:
@@ -231,12 +233,12 @@ final class TestRedisClient {
         case .closeSubscriber(session.id): isClosed = true
         case .monitorLine(let line, _): lines.append(String(decoding: line, as: UTF8.self))
         case .listKeys(let selection, let id):
-            session.scanKeys(selection, for: id.number, node: &test.node)
+            session.scanKeys(selection, for: id.number, node: test.node)
         case .listClients(let filter, let id):
             let line =
                 filter.accepts(session.id, "test", test.node.pubSub.subscriptions)
                 ? session.clientListLine(test.node.pubSub.subscriptions, now: test.now.instant) : ""
-            session.deliver(line, id.number, node: &test.node, output: &output)
+            session.deliver(line, id.number, node: test.node, output: &output)
         default: _ = test.search(effect)
         }
     }

@@ -22,17 +22,17 @@ final class TestRPCClient {
         session.origin.certificate = certificate
     }
 
-    func revalidate() -> Bool { session.revalidate(node: &test.node) }
+    func revalidate() -> Bool { session.revalidate(node: test.node) }
 
     /// Sends a client's hello and returns the failure if it is rejected.
     @discardableResult
-    func logIn(_ credentials: Credentials? = nil) throws -> Failure? {
+    func logIn(_ credentials: Credentials? = nil) throws -> GrepvineFailure? {
         var hello = HandshakeHello(role: .client, cluster: "", name: "test")
         hello.credentials = credentials
         return try greet(hello)
     }
 
-    func greet(_ hello: HandshakeHello) throws -> Failure? {
+    func greet(_ hello: HandshakeHello) throws -> GrepvineFailure? {
         guard let reply = send(.hello, hello.encoded()).first else { throw Self.silence }
         guard reply.header.kind != FrameKind.welcome.rawValue else { return nil }
         return try reply.body.withUnsafeBytes { try HandshakeRejection(decoding: $0).failure }
@@ -46,7 +46,7 @@ final class TestRPCClient {
     }
 
     /// Returns the code with which a request fails; nil if it succeeds.
-    func failure(of request: Request, clock: UInt64 = 0) throws -> Failure.Code? {
+    func failure(of request: Request, clock: UInt64 = 0) throws -> GrepvineFailure.Code? {
         if case .failure(let failure) = try call(request, clock: clock) {
             failure.code
         } else {
@@ -62,7 +62,7 @@ final class TestRPCClient {
             trace: trace)
         input.appendFrame(header, body: body)
         for _ in 0..<200 {
-            session.receive(&input, node: &test.node, output: &output)
+            session.receive(&input, node: test.node, output: &output)
             deliver()
             if session.state == .closing || input.isEmpty && session.pendingRequests == 0 { break }
             test.advance(.milliseconds(50))
@@ -92,7 +92,7 @@ final class TestRPCClient {
         }
     }
 
-    private static let silence = Failure(.disconnected, "the node sent no reply")
+    private static let silence = GrepvineFailure(.disconnected, "the node sent no reply")
 }
 
 /// A node that requires authentication, with the keys `team/a` and `other/a`.
@@ -104,7 +104,7 @@ final class SecureTestNode {
         admin = TestRPCClient(test, certificate: .user("admin"))
         try admin.logIn()
         for (key, value) in [("team/a", "needle ours"), ("other/a", "needle theirs")] {
-            _ = try admin.call(.set(Key(key), value: Array(value.utf8), .text, .never, nil))
+            _ = try admin.call(.set(GrepvineKey(key), value: Array(value.utf8), .text, .never, nil))
         }
     }
 
@@ -112,7 +112,7 @@ final class SecureTestNode {
     func change(_ request: AccessRequest) throws -> AccessReport {
         switch try admin.call(.access(request)) {
         case .access(let report): return report
-        case let other: throw Failure(.badRequest, "unexpected response \(other)")
+        case let other: throw GrepvineFailure(.badRequest, "unexpected response \(other)")
         }
     }
 
@@ -139,7 +139,7 @@ final class SecureTestNode {
         return [String(wrong), expired, revoked]
     }
 
-    func text(of key: Key) throws -> String? {
+    func text(of key: GrepvineKey) throws -> String? {
         guard case .entry(let entry?) = try admin.call(.get(key, nil)) else { return nil }
         return String(decoding: entry.value, as: UTF8.self)
     }

@@ -39,11 +39,11 @@ extension ThreeNodeCluster {
     }
 
     /// Stores a value on the given nodes, which must own the key.
-    func store(_ key: Key, on indexes: [Int]) {
-        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 8)
+    func store(_ key: GrepvineKey, on indexes: [Int]) {
+        let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 8)
         let record = Record(key: key, version: version, value: Array("v".utf8)).encoded()
         for index in indexes {
-            _ = nodes[index].node.withReplica { $0.merge(record, expected: nil, &$1) }
+            _ = nodes[index].node.withReplica { $0.merge(record, expected: nil, $1) }
         }
     }
 }

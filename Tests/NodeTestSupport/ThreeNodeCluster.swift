@@ -34,7 +34,7 @@ final class ThreeNodeCluster {
         client = TestRedisClient(nodes[0])
         let members = zip(Self.ids, zones).map { id, zone in
             Member(
-                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                id: id, name: "n\(id.high)", address: GrepvineAddress(host: "h\(id.high)", port: 1),
                 bootEpoch: 7, zone: zone)
         }
         // The settings have no values, so that each node follows its own configuration.
@@ -118,7 +118,7 @@ final class ThreeNodeCluster {
 
     /// Returns the value of `key` in the local store of the node at `index`.
     func value(of key: String, at index: Int) -> String? {
-        guard let stored = nodes[index].node.store.find(Key(key)),
+        guard let stored = nodes[index].node.store.find(GrepvineKey(key)),
             let record = nodes[index].node.store.original(of: stored)
         else { return nil }
         return String(decoding: record.value, as: UTF8.self)

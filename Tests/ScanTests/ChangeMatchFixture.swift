@@ -41,7 +41,9 @@ final class ChangeMatchFixture {
     }
 
     /// Returns a task in which the position of each key is its index.
-    func task(_ keys: [Key], for followers: Range<Int>, maxHits: Int = .max) -> ChangeMatchTask {
+    func task(_ keys: [GrepvineKey], for followers: Range<Int>, maxHits: Int = .max)
+        -> ChangeMatchTask
+    {
         var task = ChangeMatchTask(id: UInt64(self.followers.count), time: Self.time)
         for (position, key) in keys.enumerated() {
             guard let record = stored.store.find(key) else { continue }
@@ -85,12 +87,12 @@ final class ChangeMatchFixture {
     }
 
     /// Returns the hits of an ordinary grep of the whole store.
-    func grep(_ query: GrepQuery) throws -> [DocumentHit] {
+    func grep(_ query: GrepQuery) throws -> [GrepHit] {
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all), time: Self.time,
                 snapshot: stored.store.snapshot(), timeout: .seconds(600)))
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         while true {
             let report = search.report(shouldStop: { false }, shouldYield: { false })
             hits += report.hits.filter { $0.matchingLines > 0 || $0.encodings.isUnreadable }

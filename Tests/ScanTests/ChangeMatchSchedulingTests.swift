@@ -9,16 +9,16 @@ import Testing
 struct ChangeMatchSchedulingTests {
     private let fixture = ChangeMatchFixture()
 
-    private func store(_ values: [String]) -> [Key] {
+    private func store(_ values: [String]) -> [GrepvineKey] {
         values.enumerated().map { number, value in
-            let key = Key(Array("key\(number)".utf8))
+            let key = GrepvineKey(Array("key\(number)".utf8))
             fixture.stored.set(key, Array(value.utf8))
             return key
         }
     }
 
     /// Runs a task of the same keys several times, and returns the searches of the last run.
-    private func searches(after rounds: Int, of keys: [Key], followers: Int) -> Int {
+    private func searches(after rounds: Int, of keys: [GrepvineKey], followers: Int) -> Int {
         let task = fixture.task(keys, for: 0..<followers)
         for _ in 0..<rounds { _ = fixture.run(task) }
         let before = fixture.matcher.searches
@@ -90,7 +90,7 @@ struct ChangeMatchSchedulingTests {
     }
 
     /// Follows a pattern that has to read all of a large first document, and a cheap one.
-    private func storeLargeDocument() -> [Key] {
+    private func storeLargeDocument() -> [GrepvineKey] {
         fixture.follow([GrepQuery(#"[a-m]\d+[n-z]"#), GrepQuery("needle")])
         return store([String(repeating: "a1 1z\n", count: 600_000) + "a1z", "needle b2y"])
     }

@@ -25,7 +25,7 @@ struct ChangeMatchTests {
 
     /// Stores strings, JSON documents and collections, and returns their keys in order.
     private static func fill(_ fixture: ChangeMatchFixture, _ random: inout SeededGenerator)
-        -> [Key]
+        -> [GrepvineKey]
     {
         func text(_ count: Int) -> String {
             (0..<count).map { _ in words.randomElement(using: &random)! }.joined()
@@ -44,9 +44,9 @@ struct ChangeMatchTests {
             commands.append(["SET", "b/\(index).json", value])
         }
         fixture.store(commands)
-        var keys = commands.map { Key(Array($0[1].utf8)) }
+        var keys = commands.map { GrepvineKey(Array($0[1].utf8)) }
         for number in 0..<290 {
-            keys.append(Key(Array("\(number % 2 == 0 ? "a" : "b")/\(number).txt".utf8)))
+            keys.append(GrepvineKey(Array("\(number % 2 == 0 ? "a" : "b")/\(number).txt".utf8)))
             fixture.stored.set(keys[keys.count - 1], Array(text(number % 7).utf8))
         }
         let filler = String(repeating: "a line of a large document\n", count: 3000)
@@ -128,7 +128,7 @@ struct ChangeMatchTests {
         queries[1].target = .rawValues
         queries[2].target = .keys
         fixture.follow(queries)
-        let keys = commands.map { Key($0[1]) }.sorted()
+        let keys = commands.map { GrepvineKey($0[1]) }.sorted()
         let outcomes = fixture.run(fixture.task(keys, for: queries.indices))
             .sorted { $0.follower < $1.follower }
         #expect(outcomes.map(\.hits.count) == [9, 0, 1, 9, 3])
@@ -151,10 +151,10 @@ struct ChangeMatchTests {
     func offsets(_ length: Int) {
         let fixture = ChangeMatchFixture()
         let literal = String("qwertyuiopasd".prefix(length))
-        var keys: [Key] = []
+        var keys: [GrepvineKey] = []
         for before in 0..<10 {
             for after in [0, 1, 5] {
-                keys.append(Key(Array("\(before)-\(after)".utf8)))
+                keys.append(GrepvineKey(Array("\(before)-\(after)".utf8)))
                 let padding = { [UInt8](repeating: 46, count: $0) }
                 fixture.stored.set(
                     keys[keys.count - 1], padding(before) + literal.utf8 + padding(after))

@@ -63,13 +63,13 @@ struct CollectionSearchTests {
     private static func hits(
         _ query: GrepQuery, _ fixture: SearchFixture, withIndex: Bool = true,
         from position: GrepPosition? = nil
-    ) throws -> [DocumentHit] {
+    ) throws -> [GrepHit] {
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all), position: position,
                 time: TestNode.start + .seconds(5),
                 snapshot: fixture.snapshot(withIndex: withIndex), timeout: .seconds(600)))
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         while true {
             let report = search.report(shouldStop: { false }, shouldYield: { false })
             hits += report.hits
@@ -201,7 +201,7 @@ struct CollectionSearchTests {
         }
         let fixture = Self.fixture(commands + [["HEXPIRE", "expired", "1", "FIELDS", "1", "plan"]])
         fixture.indexEverySegment(blockSize: 512)
-        let expected: [String: [Key]] = [
+        let expected: [String: [GrepvineKey]] = [
             "$.plan != 'pro'": ["expired", "free"], "$.plan == 'pro' && $.logins": ["pro", "s"],
         ]
         for (path, keys) in expected {
@@ -237,16 +237,18 @@ struct CollectionSearchTests {
             Self.types.flatMap { Self.store(Self.filler(60), as: $0, key: $0) })
         var query = GrepQuery("")
         (query.options.inverted, query.output) = (true, .keysWithoutMatch)
-        #expect(try Self.hits(query, fixture).map(\.key) == Self.types.sorted().map { Key($0) })
+        #expect(
+            try Self.hits(query, fixture).map(\.key) == Self.types.sorted().map { GrepvineKey($0) })
     }
 
     @Test("chunks that the root no longer names are not found", arguments: types)
     func unnamedChunks(_ type: String) throws {
         let fixture = Self.fixture(Self.store(Self.filler(100), as: type))
         #expect(try Self.lines(GrepQuery("element"), fixture).count == 100)
-        Key("c").bytes.withUnsafeBytes { key in
-            let hash = fixture.store.hash(of: key, partition: Partition(of: Key("c")))
-            let version = Version(clock: HybridTimestamp(TestNode.start + .seconds(1)), origin: 1)
+        GrepvineKey("c").bytes.withUnsafeBytes { key in
+            let hash = fixture.store.hash(of: key, partition: Partition(of: GrepvineKey("c")))
+            let version = GrepvineVersion(
+                clock: HybridTimestamp(TestNode.start + .seconds(1)), origin: 1)
             _ = fixture.store.merge(key: key, hash: hash, version: version, kind: .tombstone)
         }
         #expect(try Self.lines(GrepQuery("element"), fixture) == [])
@@ -279,7 +281,7 @@ struct CollectionSearchTests {
     func keyOrder() throws {
         let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 1 << 14)
         for number in 0..<80 {
-            fixture.set(Key("z\(number)"), [UInt8](repeating: 10, count: 1 << 16))
+            fixture.set(GrepvineKey("z\(number)"), [UInt8](repeating: 10, count: 1 << 16))
         }
         _ = Self.fixture(Self.store(Self.filler(100), as: "hash"), into: fixture)
         _ = Self.fixture(Self.store(Self.filler(100), as: "list", key: "d"), into: fixture)
@@ -292,7 +294,9 @@ struct CollectionSearchTests {
     func nulEndsLine() throws {
         let fixture = SearchFixture()
         fixture.set("pickle", Array("head\0ada@example.org\0tail".utf8))
-        for number in 0..<400 { fixture.set(Key("k\(number)"), Array(Self.filler(1)[0].utf8)) }
+        for number in 0..<400 {
+            fixture.set(GrepvineKey("k\(number)"), Array(Self.filler(1)[0].utf8))
+        }
         fixture.indexAll()
         var query = GrepQuery(#"^ada@example\.org$"#)
         query.binary = .report

@@ -8,7 +8,9 @@ import Testing
 
 @Suite("Searching compressed records")
 struct CompressedSearchTests {
-    private static let keys: [Key] = ["small", "large", "encoded", "escaped", "set", "list"]
+    private static let keys: [GrepvineKey] = [
+        "small", "large", "encoded", "escaped", "set", "list",
+    ]
     private static let filler = String(repeating: "hay ", count: 25)
 
     private static func fixture(compresses: Bool) -> ChangeMatchFixture {
@@ -20,7 +22,9 @@ struct CompressedSearchTests {
         stored.set("large", Array(lines.joined(separator: "\n").utf8))
         stored.set("encoded", ValueEncoding.base64.encode(lines[..<9].joined(separator: "\n")))
         stored.set("escaped", Array(#"{"text":"\#(filler) Zo\u00eb"}"#.utf8))
-        for number in 0..<100 { stored.set(Key("other\(number)"), Array(lines[number].utf8)) }
+        for number in 0..<100 {
+            stored.set(GrepvineKey("other\(number)"), Array(lines[number].utf8))
+        }
         stored.compressAll()
         if compresses { stored.indexEverySegment(blockSize: 512) }
         return fixture
@@ -53,7 +57,7 @@ struct CompressedSearchTests {
             guard query.requiresMatchingLine else { continue }
             #expect(indexed.work.scannedBytes < scan.work.scannedBytes / 2)
         }
-        let followed = [plain, packed].map { fixture -> [DocumentHit] in
+        let followed = [plain, packed].map { fixture -> [GrepHit] in
             fixture.follow(Self.queries)
             let outcomes = fixture.run(fixture.task(Self.keys, for: Self.queries.indices))
             return outcomes.sorted { $0.follower < $1.follower }.flatMap { Array($0.hits) }

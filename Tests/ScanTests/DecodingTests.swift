@@ -14,22 +14,24 @@ struct DecodingTests {
     /// Returns an indexed store of the values, under the keys `k100`, `k101` and so on.
     private static func fixture(_ values: [[UInt8]]) -> SearchFixture {
         let fixture = SearchFixture(segmentSize: 1 << 20)
-        for (number, value) in values.enumerated() { fixture.set(Key("k\(100 + number)"), value) }
+        for (number, value) in values.enumerated() {
+            fixture.set(GrepvineKey("k\(100 + number)"), value)
+        }
         // Only a full segment is certain to be indexed, so tombstones fill it.
         for number in 0..<300 {
-            fixture.delete(Key("\(number)" + String(repeating: " ", count: 500)))
+            fixture.delete(GrepvineKey("\(number)" + String(repeating: " ", count: 500)))
         }
         fixture.indexAll()
         for segment in fixture.snapshot(withIndex: true) {
             segment.forEachRecord(from: segment.index?.covered ?? 0) {
-                if !$0.isTombstone { Issue.record("\(Key(Array($0.key))) is not indexed") }
+                if !$0.isTombstone { Issue.record("\(GrepvineKey(Array($0.key))) is not indexed") }
                 return true
             }
         }
         return fixture
     }
 
-    private static func hits(_ query: GrepQuery, _ fixture: SearchFixture) throws -> [DocumentHit] {
+    private static func hits(_ query: GrepQuery, _ fixture: SearchFixture) throws -> [GrepHit] {
         let scanned = try SearchFixture.run(query, fixture.snapshot(withIndex: false)).hits
         let indexed = try SearchFixture.run(query, fixture.snapshot(withIndex: true)).hits
         #expect(indexed.map(\.key) == scanned.map(\.key), "\(query)")
@@ -39,7 +41,7 @@ struct DecodingTests {
 
     private static func hit(
         _ pattern: String, in value: [UInt8], _ change: (inout GrepQuery) -> Void = { _ in }
-    ) throws -> DocumentHit? {
+    ) throws -> GrepHit? {
         var query = GrepQuery(pattern)
         change(&query)
         return try hits(query, fixture([value])).first

@@ -62,24 +62,24 @@ struct DocumentTests {
     ]
 
     /// Stores each form of each account under `ID:FORM`, and values without members under `x`.
-    private static func fixture() -> (SearchFixture, keys: [UInt8: [Key]]) {
+    private static func fixture() -> (SearchFixture, keys: [UInt8: [GrepvineKey]]) {
         let fixture = SearchFixture()
         let client = TestRedisClient(TestNode { $0.limits.chunkSize = 256 })
-        var keys: [UInt8: [Key]] = [:]
+        var keys: [UInt8: [GrepvineKey]] = [:]
         for account in accounts {
             func nextKey() -> String {
                 let key = "\(account.id):\(keys[account.id]?.count ?? 0)"
-                keys[account.id, default: []].append(Key(key))
+                keys[account.id, default: []].append(GrepvineKey(key))
                 return key
             }
-            for value in account.strings { fixture.set(Key(nextKey()), value) }
+            for value in account.strings { fixture.set(GrepvineKey(nextKey()), value) }
             for words in account.commands {
                 _ = client.complete([words[0], nextKey()] + words[1...])
             }
         }
         for text in otherValues {
-            fixture.set(Key("x\(text)"), Array(text.utf8))
-            fixture.set(Key("xz\(text)"), ValueEncoding.zlib.encode(text))
+            fixture.set(GrepvineKey("x\(text)"), Array(text.utf8))
+            fixture.set(GrepvineKey("xz\(text)"), ValueEncoding.zlib.encode(text))
             _ = client.complete(["RPUSH", "xl\(text)", text])
         }
         for segment in client.test.node.store.snapshot() {
@@ -111,7 +111,7 @@ struct DocumentTests {
     }
 
     /// Searches with and without the index, and expects the same hits.
-    private static func hits(_ query: GrepQuery, _ fixture: SearchFixture) throws -> [DocumentHit] {
+    private static func hits(_ query: GrepQuery, _ fixture: SearchFixture) throws -> [GrepHit] {
         #expect(fixture.snapshot(withIndex: true).contains { $0.index != nil })
         let hits = try SearchFixture.run(query, fixture.snapshot(withIndex: false)).hits
         let isSame = try hits == SearchFixture.run(query, fixture.snapshot(withIndex: true)).hits
@@ -120,7 +120,7 @@ struct DocumentTests {
     }
 
     private static func keys(where path: String, _ fixture: SearchFixture) throws -> (
-        selected: [Key], untested: Int
+        selected: [GrepvineKey], untested: Int
     ) {
         var query = GrepQuery("")
         query.filter.jsonPath = path

@@ -21,7 +21,8 @@ struct LogSearchTests {
             if number % 23 == 0 { line.insert(rare[number % rare.count], at: line.count / 2) }
             let text = line.joined(separator: " ")
             let value = number % 3 == 0 ? text : #"{"log":"\#(text)\r\n"}"#
-            fixture.set(Key("\(number % 2 == 0 ? "su" : "WARN"):\(number)"), Array(value.utf8))
+            fixture.set(
+                GrepvineKey("\(number % 2 == 0 ? "su" : "WARN"):\(number)"), Array(value.utf8))
         }
         fixture.indexEverySegment(blockSize: 8192)
         return fixture
@@ -56,7 +57,7 @@ struct LogSearchTests {
     func sweepsWithFilters(_ kind: Int) throws {
         let fixture = SearchFixture(segmentSize: 1 << 20)
         let value = Array(String(repeating: "hay ", count: 100).utf8)
-        for number in 0..<4000 { fixture.set(Key("k\(number)"), value) }
+        for number in 0..<4000 { fixture.set(GrepvineKey("k\(number)"), value) }
         fixture.set("k", Array("needle".utf8))
         fixture.set("@db1/k", Array("needle".utf8))
         var query = GrepQuery("needle")

@@ -73,7 +73,8 @@ struct ParallelSearchTests {
         for step in 0..<600 {
             let number = step * 7919 % 600
             let word = number % 3 == 0 ? "needle" : "straw"
-            fixture.set(Key("t\(number % 7):\(number)"), Array("\(filler)\n\(word)\(number)".utf8))
+            fixture.set(
+                GrepvineKey("t\(number % 7):\(number)"), Array("\(filler)\n\(word)\(number)".utf8))
             guard step % 10 == 0, let record = records.popLast() else { continue }
             let hash = fixture.store.hash(of: record)
             _ = fixture.store.merge(record, hash: hash)
@@ -100,12 +101,12 @@ struct ParallelSearchTests {
     private static func run(
         _ query: GrepQuery, _ snapshot: [SegmentSnapshot], on workers: (any SearchWorkers)? = nil,
         yields: Bool = false, shouldStop: () -> Bool = { false }
-    ) throws -> (hits: [DocumentHit], last: SearchResultBatch) {
+    ) throws -> (hits: [GrepHit], last: SearchResultBatch) {
         let task = SearchTask(
             id: 1, query: query, partitions: PartitionSet(Partition.all),
             time: ChangeMatchFixture.time, snapshot: snapshot, timeout: .seconds(600))
         var search = try SnapshotSearch(task, workers: workers)
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         while true {
             let report = search.report(shouldStop: shouldStop, shouldYield: { yields })
             hits += report.hits

@@ -20,7 +20,7 @@ struct ScanWorkTests {
             let number = step * 7919 % count
             let status = number % 100 == 7 ? "failed" : "paid"
             let text = #"{"id":\#(number),"status":"\#(status)","note":"\#(number * 104_729)"}"#
-            fixture.set(Key("tenant\(number % 10):\(number)"), Array(text.utf8))
+            fixture.set(GrepvineKey("tenant\(number % 10):\(number)"), Array(text.utf8))
         }
         fixture.indexAll()
         return fixture
@@ -91,9 +91,10 @@ struct ScanWorkTests {
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all),
-                time: WallTime(milliseconds: 1), snapshot: fixture.snapshot(withIndex: withIndex),
+                time: GrepvineTime(milliseconds: 1),
+                snapshot: fixture.snapshot(withIndex: withIndex),
                 timeout: .seconds(60)))
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         var state = SearchState.inProgress
         while !state.isFinal {
             let report = search.report(shouldStop: { false }, shouldYield: { true })
@@ -114,7 +115,7 @@ struct ScanWorkTests {
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all),
-                time: WallTime(milliseconds: 1), snapshot: fixture.snapshot(withIndex: false),
+                time: GrepvineTime(milliseconds: 1), snapshot: fixture.snapshot(withIndex: false),
                 timeout: .seconds(60)))
         while search.work.documents == 0 {
             let report = search.report(shouldStop: { false }, shouldYield: { true })

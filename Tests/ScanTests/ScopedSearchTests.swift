@@ -16,9 +16,9 @@ struct ScopedSearchTests {
         let fixture = SearchFixture(segmentSize: 4096)
         for number in 0..<40 {
             let text = "line \(number)\n" + (number % 4 == 0 ? "a needle\nanother needle\n" : "")
-            fixture.set(Key("a/\(number)"), Array(text.utf8))
+            fixture.set(GrepvineKey("a/\(number)"), Array(text.utf8))
             guard let other else { continue }
-            fixture.set(Key("b/\(number)"), Array(String(repeating: other, count: 20).utf8))
+            fixture.set(GrepvineKey("b/\(number)"), Array(String(repeating: other, count: 20).utf8))
         }
         fixture.indexAll()
         return fixture
@@ -49,7 +49,7 @@ struct ScopedSearchTests {
         var query = GrepQuery(pattern).restricted(to: Self.scope)
         query.maxBytes = maxBytes
         var states: Set<SearchState> = []
-        var keys: Set<[Key]> = []
+        var keys: Set<[GrepvineKey]> = []
         for other in [nil, "the secret\n", "other text\n"] {
             let snapshot = Self.fixture(other: other).snapshot(withIndex: true)
             let (hits, last) = try SearchFixture.report(query, snapshot)
@@ -81,7 +81,7 @@ struct ScopedSearchTests {
         for (id, glob) in ["a/*", "b/*", "a/*"].enumerated() {
             let task = SearchTask(
                 id: UInt64(id), query: GrepQuery("needle").restricted(to: .matching(glob)),
-                partitions: PartitionSet(Partition.all), time: WallTime(milliseconds: 1),
+                partitions: PartitionSet(Partition.all), time: GrepvineTime(milliseconds: 1),
                 snapshot: fixture.store.snapshot(), timeout: .seconds(60))
             scheduler.submit(task, now: now)
         }

@@ -35,9 +35,9 @@ struct SearchIndexTests {
         return text
     }
 
-    private static func key(_ random: inout SeededGenerator) -> Key {
+    private static func key(_ random: inout SeededGenerator) -> GrepvineKey {
         let number = Int.random(in: 0..<150, using: &random)
-        return Key("\(number % 3 == 0 ? "foo" : "d")/needle\(number)")
+        return GrepvineKey("\(number % 3 == 0 ? "foo" : "d")/needle\(number)")
     }
 
     private static func query(_ random: inout SeededGenerator) -> GrepQuery {
@@ -112,7 +112,7 @@ struct SearchIndexTests {
     func parts() throws {
         var random = SeededGenerator(seed: 77)
         let fixture = SearchFixture()
-        for number in 0..<400 { fixture.set(Key("key\(number)"), Self.value(&random)) }
+        for number in 0..<400 { fixture.set(GrepvineKey("key\(number)"), Self.value(&random)) }
         fixture.indexAll()
         let partitions = PartitionSet(Partition.all.filter { $0.number % 3 == 1 })
         for pattern in Self.patterns {
@@ -130,9 +130,11 @@ struct SearchIndexTests {
         for number in 0..<4000 {
             let words = (0..<200).map { "word\((number * 7 + $0 * 13) % 500)" }
             let lines = words.joined(separator: number % 2 == 0 ? " " : "\n")
-            fixture.set(Key("k\(number * 7919 % 4000)/x"), Array(lines.utf8))
+            fixture.set(GrepvineKey("k\(number * 7919 % 4000)/x"), Array(lines.utf8))
         }
-        for number in stride(from: 0, to: 4000, by: 9) { fixture.delete(Key("k\(number)/x")) }
+        for number in stride(from: 0, to: 4000, by: 9) {
+            fixture.delete(GrepvineKey("k\(number)/x"))
+        }
         fixture.indexAll()
         fixture.set("k2000/x", Array("word1 is here, too".utf8))
         let snapshot = fixture.snapshot(withIndex: true)
@@ -163,7 +165,7 @@ struct SearchIndexTests {
         let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 8192)
         for number in 0..<3000 {
             let words = (0..<40).map { "word\((number * 7 + $0 * 13) % 500)" }
-            fixture.set(Key("key\(number)"), Array(words.joined(separator: " ").utf8))
+            fixture.set(GrepvineKey("key\(number)"), Array(words.joined(separator: " ").utf8))
         }
         fixture.set("rare", Array("somewhere a needle\n".utf8))
         fixture.indexAll()

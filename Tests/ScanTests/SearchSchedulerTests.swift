@@ -14,7 +14,7 @@ struct SearchSchedulerTests {
     init() {
         for number in 0..<200 {
             let text = (0..<40).map { "line \($0) of \(number), a needle\n" }.joined()
-            fixture.set(Key("k\(number)"), Array(text.utf8))
+            fixture.set(GrepvineKey("k\(number)"), Array(text.utf8))
         }
     }
 
@@ -24,7 +24,7 @@ struct SearchSchedulerTests {
     ) -> SearchTask {
         SearchTask(
             id: id, query: query, partitions: PartitionSet(Partition.all), after: nil,
-            time: WallTime(milliseconds: time), snapshot: fixture.store.snapshot(),
+            time: GrepvineTime(milliseconds: time), snapshot: fixture.store.snapshot(),
             timeout: timeout,
             maxBytes: maxBytes, maxBatchDocuments: batchSize)
     }
@@ -40,7 +40,7 @@ struct SearchSchedulerTests {
 
     /// The hits and final report of each search, by search ID.
     private struct Outcome {
-        var hits: [UInt64: [DocumentHit]] = [:]
+        var hits: [UInt64: [GrepHit]] = [:]
         var last: [UInt64: SearchResultBatch] = [:]
 
         mutating func take(_ reports: [SearchResultBatch]) {

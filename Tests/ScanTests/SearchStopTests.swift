@@ -15,13 +15,13 @@ struct SearchStopTests {
         let letters = Array("abcdefghijklmnopqrstuvwxyz  ".utf8)
         for (key, size) in [("a", 100), ("b", 120_000)] {
             let text = (0..<size).map { _ in letters.randomElement(using: &random) ?? 97 }
-            fixture.set(Key(key), text + Array("\nxyz 7\n".utf8))
+            fixture.set(GrepvineKey(key), text + Array("\nxyz 7\n".utf8))
         }
         return fixture.snapshot(withIndex: false)
     }()
 
     private struct Outcome {
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         var state = SearchState.inProgress
         var stopChecks = 0
     }
@@ -31,7 +31,7 @@ struct SearchStopTests {
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all), after: nil,
-                time: WallTime(milliseconds: 1), snapshot: Self.snapshot, timeout: .seconds(60),
+                time: GrepvineTime(milliseconds: 1), snapshot: Self.snapshot, timeout: .seconds(60),
                 maxBytes: nil))
         var outcome = Outcome()
         while !outcome.state.isFinal {

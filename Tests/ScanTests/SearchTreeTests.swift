@@ -75,7 +75,7 @@ struct SearchTreeTests {
         let documents = Self.documents()
         let isLarge = documents.reduce(0) { $0 + $1.1.count } > 64 << 20
         let fixture = SearchFixture(segmentSize: isLarge ? 32 << 20 : 1 << 17, blockSize: 8192)
-        for (name, bytes) in documents { fixture.set(Key(name), bytes) }
+        for (name, bytes) in documents { fixture.set(GrepvineKey(name), bytes) }
         fixture.indexAll()
         var queries = Self.fixed.map { GrepQuery($0) } + Self.substringQueries(documents, &random)
         queries += Self.fixed.prefix(40).map { pattern in

@@ -14,7 +14,7 @@ struct SweepTests {
     private static let spacing = 300
     private static let (needle, escaped) = ("size 12345678", #"size 1234\u0035678"#)
 
-    private static func key(_ number: Int) -> Key { Key("k\(10_000 + number)") }
+    private static func key(_ number: Int) -> GrepvineKey { GrepvineKey("k\(10_000 + number)") }
 
     /// Returns a document of fixed length. By default, the index admits it but it does not match.
     private static func document(_ text: String = "size 1234") -> [UInt8] {
@@ -23,12 +23,12 @@ struct SweepTests {
     }
 
     /// Stores the documents, and returns the keys of those that match.
-    private static func populate(_ fixture: SearchFixture) -> [Key] {
+    private static func populate(_ fixture: SearchFixture) -> [GrepvineKey] {
         let spellings: [[UInt8]] = [
             document(needle), document(#"\"size 12345678\""#), document(escaped),
             document(#"\"size 1234\\u0035678\""#), ValueEncoding.base64.encode(document(needle)),
         ]
-        var matching: [Key] = []
+        var matching: [GrepvineKey] = []
         for number in 0..<count {
             switch number % spacing {
             case 0, 3:
@@ -38,13 +38,14 @@ struct SweepTests {
             case 1:
                 fixture.set(key(number), document(needle))
                 fixture.delete(key(number))
-            case 2: fixture.set(Key("\"\(needle)\" \(number)"), document())
+            case 2: fixture.set(GrepvineKey("\"\(needle)\" \(number)"), document())
             case 10, 11:
                 // An expiry lengthens the record's header.
                 let isMatch = number % spacing == 11
                 let record = Record(
-                    key: key(number), version: Version(clock: .init(rawValue: 1), origin: 1),
-                    expiry: WallTime(milliseconds: 1 << 44),
+                    key: key(number),
+                    version: GrepvineVersion(clock: .init(rawValue: 1), origin: 1),
+                    expiry: GrepvineTime(milliseconds: 1 << 44),
                     value: isMatch ? document(needle) : document())
                 let outcome = fixture.store.merge(batch: [record])
                 #expect(outcome == .accepted)
@@ -56,7 +57,7 @@ struct SweepTests {
     }
 
     private static func expectHits(
-        _ keys: [Key], in snapshot: [SegmentSnapshot], isSwept: Bool = true
+        _ keys: [GrepvineKey], in snapshot: [SegmentSnapshot], isSwept: Bool = true
     ) throws {
         for pattern in ["size [0-9]{8}", #""size [0-9]{8}""#] {
             var query = GrepQuery(pattern)
@@ -108,12 +109,12 @@ struct SweepTests {
 
     @Test("the fast path for strings admits no internal record or collection")
     func stringTypes() {
-        let version = Version(clock: HybridTimestamp(rawValue: 1), origin: 1)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 1), origin: 1)
         var bytes = Record(key: "k", version: version, value: [1]).encoded()
         // Unassigned types above the first special one take the general path.
         var isString = true
         for number in UInt8.min...UInt8.max {
-            let type = ContentType(rawValue: number)
+            let type = GrepvineContentType(rawValue: number)
             if type.isHidden || type.isCollection || type == .metadataRecord { isString = false }
             bytes[RecordLayout.contentType] = number
             let isAdmitted = bytes.withUnsafeBytes {

@@ -50,7 +50,8 @@ struct DisabledScriptingTests {
         let command = AtomicCommand(["eval", Self.increment].map { Array($0.utf8) })
         let id = RequestID(session: 1, number: 1)
         test.node.effects = []
-        test.node.handle(.request(.atomic(Key("a"), command), id, deadline: nil), at: test.now)
+        test.node.handle(
+            .request(.atomic(GrepvineKey("a"), command), id, deadline: nil), at: test.now)
         _ = cluster.exchange()
         let responses = test.effects.compactMap { effect -> Response? in
             if case .reply(let response, id) = effect { response } else { nil }

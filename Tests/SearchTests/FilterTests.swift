@@ -101,12 +101,12 @@ struct FilterTests {
         query.keyPrefix = Array("logs/".utf8)
         query.filter.globs = ["*.json"]
         query.filter.contentType = .json
-        query.filter.notBefore = WallTime(milliseconds: 100)
+        query.filter.notBefore = GrepvineTime(milliseconds: 100)
         let selector = DocumentSelector(query)
-        func admits(_ key: String, _ type: ContentType, _ time: Int64) -> Bool {
+        func admits(_ key: String, _ type: GrepvineContentType, _ time: Int64) -> Bool {
             Array(key.utf8).withUnsafeBytes {
                 selector.admits(
-                    key: $0, contentType: type, written: WallTime(milliseconds: time))
+                    key: $0, contentType: type, written: GrepvineTime(milliseconds: time))
             }
         }
         #expect(admits("logs/a.json", .json, 100))

@@ -4,16 +4,17 @@ import Testing
 @testable import GrepvineSearch
 
 extension HitMerger {
-    fileprivate mutating func next() -> DocumentHit? {
+    fileprivate mutating func next() -> GrepHit? {
         var hits = HitList()
         return moveNext(to: &hits) ? hits.first : nil
     }
 }
 
 struct HitMergerTests {
-    private func hit(_ key: String, version: UInt64 = 1) -> DocumentHit {
-        DocumentHit(
-            key: Key(key), version: Version(clock: HybridTimestamp(rawValue: version), origin: 1),
+    private func hit(_ key: String, version: UInt64 = 1) -> GrepHit {
+        GrepHit(
+            key: GrepvineKey(key),
+            version: GrepvineVersion(clock: HybridTimestamp(rawValue: version), origin: 1),
             matchingLines: 1)
     }
 

@@ -8,14 +8,14 @@ struct LineMatcherTests {
 
     private func search(
         _ pattern: String, _ options: String = "", change: (inout GrepQuery) -> Void = { _ in }
-    ) throws -> DocumentHit? {
+    ) throws -> GrepHit? {
         var query = GrepQuery(pattern, options: options)
         change(&query)
         var matcher = try LineMatcher(query)
         return matcher.search(document.span.bytes, key: "numbers", version: .zero)
     }
 
-    private func shape(_ hit: DocumentHit?) -> [String] {
+    private func shape(_ hit: GrepHit?) -> [String] {
         (hit?.lines ?? []).map { line in
             let text = String(decoding: line.bytes, as: UTF8.self)
             return "\(line.isMatch ? "+" : "-")\(line.number)@\(line.offset) \(text)"

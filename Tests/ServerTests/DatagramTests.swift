@@ -3,15 +3,15 @@ import GrepvineServer
 import GrepvineTransport
 import Testing
 
-private let hasIPv6 = (try? Listener(Address(host: "::1", port: 0))) != nil
+private let hasIPv6 = (try? Listener(GrepvineAddress(host: "::1", port: 0))) != nil
 
 @Suite struct DatagramTests {
     @Test(
         "a batch that needs several system calls arrives complete, with the sender's address",
         arguments: hasIPv6 ? ["127.0.0.1", "::1"] : ["127.0.0.1"])
     func batches(_ host: String) throws {
-        let sender = try DatagramSocket(Address(host: host, port: 0))
-        let receiver = try DatagramSocket(Address(host: host, port: 0))
+        let sender = try DatagramSocket(GrepvineAddress(host: host, port: 0))
+        let receiver = try DatagramSocket(GrepvineAddress(host: host, port: 0))
         let poller = try Poller()
         try poller.add(receiver.descriptor, token: 1, interest: .read)
         for number in 0..<70 {
@@ -35,8 +35,8 @@ private let hasIPv6 = (try? Listener(Address(host: "::1", port: 0))) != nil
         "a dual-stack socket reaches an IPv4 peer and reports its IPv4 address",
         .enabled(if: hasIPv6))
     func dualStack() throws {
-        let any = try DatagramSocket(Address(host: "::", port: 0))
-        let four = try DatagramSocket(Address(host: "127.0.0.1", port: 0))
+        let any = try DatagramSocket(GrepvineAddress(host: "::", port: 0))
+        let four = try DatagramSocket(GrepvineAddress(host: "127.0.0.1", port: 0))
         let poller = try Poller()
         try poller.add(four.descriptor, token: 1, interest: .read)
         try poller.add(any.descriptor, token: 2, interest: .read)
@@ -55,7 +55,7 @@ private let hasIPv6 = (try? Listener(Address(host: "::1", port: 0))) != nil
     @Test("UDP may use the port that TCP listens on; a second UDP socket may not")
     func samePort() throws {
         // Use a dedicated loopback address, so that no other test holds this UDP port.
-        let listener = try Listener(Address(host: "127.78.0.1", port: 0))
+        let listener = try Listener(GrepvineAddress(host: "127.78.0.1", port: 0))
         let datagrams = try DatagramSocket(listener.local.address)
         #expect(datagrams.local.port == listener.local.port)
         let error = #expect(throws: SocketError.self) {

@@ -13,11 +13,12 @@ struct DiskWriterTests {
     private let directory = FileManager.default.temporaryDirectory
         .appendingPathComponent("grepvine-\(UUID().uuidString)").path
 
-    private func makeServer(_ policy: NodeSyncPolicy) throws -> Server {
-        var configuration = ServerConfiguration()
+    private func makeServer(_ policy: NodeSyncPolicy) throws -> GrepvineServer {
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         (configuration.dataDirectory, configuration.fsync) = (directory, policy)
-        return try Server(configuration.completed(), log: LogWriter(node: "test", descriptor: -1))
+        return try GrepvineServer(
+            configuration.completed(), log: LogWriter(node: "test", descriptor: -1))
     }
 
     private func waitUntil(_ condition: () -> Bool) throws {
@@ -33,7 +34,7 @@ struct DiskWriterTests {
     /// of two bytes.
     private func withReply(
         _ policy: NodeSyncPolicy = .always,
-        _ body: (Server, DiskWriter, ServerSession) throws -> Void
+        _ body: (GrepvineServer, DiskWriter, ServerSession) throws -> Void
     ) throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }
         let server = try makeServer(policy)
@@ -54,14 +55,14 @@ struct DiskWriterTests {
     func slowSync() throws {
         try withReply { server, disk, session in
             let now = server.now.instant
-            server.withDisk { $0.beginGroupCommit(&server.node, now: now) }
+            server.withDisk { $0.beginGroupCommit(server.node, now: now) }
             session.connection.output.append([3] as [UInt8])
             #expect(disk.durableOutputEnd(of: session) == 0)
             #expect(disk.awaitsSync)
 
             disk.start(name: "test")
             try waitUntil {
-                server.withDisk { $0.maintain(&server.node, now: now) }
+                server.withDisk { $0.maintain(server.node, now: now) }
                 return session.isDirty
             }
             #expect(session.durableEnd == 2)
@@ -75,14 +76,14 @@ struct DiskWriterTests {
             let now = server.now.instant
             for boot: UInt64 in [7, 8] {
                 let state = PersistedNodeState(id: disk.wal.owner, bootEpoch: boot)
-                disk.persist(state, &server.node, now: now)
+                disk.persist(state, server.node, now: now)
             }
             session.connection.output.append([3] as [UInt8])
             #expect(disk.durableOutputEnd(of: session) == 2)
-            disk.beginGroupCommit(&server.node, now: now)
+            disk.beginGroupCommit(server.node, now: now)
             disk.start(name: "test")
             try waitUntil {
-                disk.maintain(&server.node, now: now)
+                disk.maintain(server.node, now: now)
                 return session.durableEnd == 3
             }
             let stored = try StateFile.read(in: directory)
@@ -102,8 +103,8 @@ struct DiskWriterTests {
         unlink(fifo)
         try #require(mkfifo(fifo, 0o600) == 0)
         var now = server.now.instant
-        disk.persist(PersistedNodeState(id: disk.wal.owner, bootEpoch: 7), &server.node, now: now)
-        disk.beginGroupCommit(&server.node, now: now)
+        disk.persist(PersistedNodeState(id: disk.wal.owner, bootEpoch: 7), server.node, now: now)
+        disk.beginGroupCommit(server.node, now: now)
         disk.start(name: "test")
         try waitUntil { disk.checkProgress(now: SystemClock.instant()) > Duration.zero }
 
@@ -130,8 +131,8 @@ struct DiskWriterTests {
         try withReply { server, disk, session in
             let now = server.now.instant
             server.withDisk { $0.fail(DataDirectoryError(description: "broken")) }
-            server.withDisk { $0.beginGroupCommit(&server.node, now: now) }
-            let maySend = disk.write(&server.node, now: now)
+            server.withDisk { $0.beginGroupCommit(server.node, now: now) }
+            let maySend = disk.write(server.node, now: now)
             #expect(!maySend)
             #expect(session.durableEnd == 0)
             #expect(server.failure == "broken")

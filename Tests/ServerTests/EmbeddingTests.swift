@@ -7,8 +7,8 @@ import Testing
 
 @Suite("The host's view of an embedded node", .timeLimit(.minutes(5)))
 struct EmbeddingTests {
-    private static var configuration: ServerConfiguration {
-        var configuration = ServerConfiguration()
+    private static var configuration: GrepvineServerConfiguration {
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.node.name = "n"
         configuration.hooks.logger = GrepvineClosureLogger { _ in }
@@ -38,7 +38,7 @@ struct EmbeddingTests {
 
     @Test("an invalid setting is rejected with its name")
     func validation() {
-        let mistakes: [(String, (inout ServerConfiguration) -> Void)] = [
+        let mistakes: [(String, (inout GrepvineServerConfiguration) -> Void)] = [
             ("node.expectedNodes requires", { $0.node.expectedNodes = 3 }),
             ("node.replicas is 0", { $0.node.replicas = 0 }),
             ("node.limits.maxMemory is 1024", { $0.node.limits.maxMemory = 1024 }),
@@ -55,7 +55,9 @@ struct EmbeddingTests {
         for (expected, mistake) in mistakes {
             var configuration = Self.configuration
             mistake(&configuration)
-            let failure = #expect(throws: Failure.self) { try Server(configuration) }
+            let failure = #expect(throws: GrepvineFailure.self) {
+                try GrepvineServer(configuration)
+            }
             #expect(failure?.code == .badConfiguration)
             #expect(failure?.message.contains(expected) == true, "\(failure?.message ?? expected)")
         }
@@ -63,7 +65,7 @@ struct EmbeddingTests {
 
     @Test("events begin with the current state, and end when the node has stopped")
     func events() async throws {
-        let server = try Server(Self.configuration)
+        let server = try GrepvineServer(Self.configuration)
         let running = Task { try await server.run() }
         var events: [GrepvineServerEvent] = []
         for try await event in server.events {
@@ -73,7 +75,7 @@ struct EmbeddingTests {
         try await running.value
         guard case .memberChanged(let member) = events[0],
             case .topologyChanged(let topology) = events[1], case .notReady? = events.last
-        else { throw Failure(.badResponse, "\(events)") }
+        else { throw GrepvineFailure(.badResponse, "\(events)") }
         #expect(member.name == "n" && topology.members == ["n"] && events[2] == .ready)
         var late: [GrepvineServerEvent] = []
         for try await event in server.events { late.append(event) }
@@ -83,13 +85,13 @@ struct EmbeddingTests {
     @Test("waits end with the reason, on cancellation, and when the node stops")
     func waits() async throws {
         var configuration = Self.configuration
-        configuration.node.seeds = [Address(host: "127.0.0.1", port: 1)]
-        let server = try Server(configuration)
-        let early = await #expect(throws: Failure.self) { try await server.metrics() }
+        configuration.node.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)]
+        let server = try GrepvineServer(configuration)
+        let early = await #expect(throws: GrepvineFailure.self) { try await server.metrics() }
         #expect(early?.code == .notRunning)
         let running = Task { try await server.run() }
         for try await case .notReady in server.events { break }
-        let late = await #expect(throws: Failure.self) {
+        let late = await #expect(throws: GrepvineFailure.self) {
             try await server.whenReady(timeout: .zero)
         }
         #expect(late?.code == .timedOut && late?.message.contains("not joined") == true)
@@ -102,7 +104,9 @@ struct EmbeddingTests {
         }
         try await server.leave()
         try await running.value
-        let after = await #expect(throws: Failure.self) { try await server.prometheusText() }
+        let after = await #expect(throws: GrepvineFailure.self) {
+            try await server.prometheusText()
+        }
         #expect(after?.code == .notRunning)
     }
 
@@ -147,7 +151,7 @@ struct EmbeddingTests {
         request(until: 2)
         request(until: 9)
         #expect([step(.active, at: 0), step(.active, at: 1)] == ["propose", "wait"])
-        _ = departure.handleReply(Failure(.conflict, "busy"), now: .start + .seconds(1))
+        _ = departure.handleReply(GrepvineFailure(.conflict, "busy"), now: .start + .seconds(1))
         #expect(step(.active, at: 2) == "1 the node has not left within 2.0 seconds: busy")
         #expect(step(.active, at: 2) == "propose")
         _ = departure.handleReply(nil, now: .start + .seconds(2))

@@ -18,7 +18,7 @@ struct LogLineFormatterTests {
             "member": "n 2", "partitions": 341, "isSeed": true,
             "after": .duration(.microseconds(1500)), "note": "a\"b\n",
         ])
-    private let time = WallTime(milliseconds: 1_767_323_045_678)
+    private let time = GrepvineTime(milliseconds: 1_767_323_045_678)
 
     @Test("the text format is aligned and quotes values only where necessary")
     func text() {
@@ -54,13 +54,13 @@ struct LogLineFormatterTests {
             (4_107_542_400_000, "2100-03-01T00:00:00.000Z"),
         ])
     func times(milliseconds: Int64, text: String) {
-        #expect(WallTime(milliseconds: milliseconds).rfc3339 == text)
+        #expect(GrepvineTime(milliseconds: milliseconds).rfc3339 == text)
     }
 
     @Test("the earliest and the latest time can be written")
     func extremeTimes() {
-        #expect(WallTime(milliseconds: .min).rfc3339.hasSuffix("T16:47:04.192Z"))
-        #expect(WallTime(milliseconds: .max).rfc3339.hasSuffix("T07:12:55.807Z"))
+        #expect(GrepvineTime(milliseconds: .min).rfc3339.hasSuffix("T16:47:04.192Z"))
+        #expect(GrepvineTime(milliseconds: .max).rfc3339.hasSuffix("T07:12:55.807Z"))
     }
 
     @Test("a slow reader never blocks the writer, and dropped lines are counted in the log")

@@ -9,10 +9,10 @@ import Testing
 struct LoopClockTests {
     @Test("input that arrives during a long iteration is not from the node's future (V3)")
     func longIteration() throws {
-        var configuration = ServerConfiguration()
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, 0, nil)
         configuration.hooks.logger = GrepvineClosureLogger { _ in }
-        let server = try Server(configuration)
+        let server = try GrepvineServer(configuration)
         defer { server.close() }
         let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         defer { close(client) }

@@ -6,11 +6,11 @@ import Testing
 
 @Suite("Peers that move to another IP address")
 struct PeerAddressTests {
-    private static let name = Address(host: "b.example", port: 7946)
+    private static let name = GrepvineAddress(host: "b.example", port: 7946)
     private static let (old, new) = (socket("10.0.0.1", 7946), socket("10.0.0.2", 7946))
 
     private static func socket(_ host: String, _ port: UInt16) -> SocketAddress? {
-        SocketAddress(Address(host: host, port: port))
+        SocketAddress(GrepvineAddress(host: host, port: port))
     }
 
     @Test("gossip follows a changed DNS record, with one lookup at a time")
@@ -38,7 +38,7 @@ struct PeerAddressTests {
 
     @Test("a numeric address is neither looked up nor replaced")
     func numeric() throws {
-        let address = Address(host: "10.0.0.1", port: 7946)
+        let address = GrepvineAddress(host: "10.0.0.1", port: 7946)
         var (cache, link) = (HostCache(), PeerLink(address: address, deadline: .start))
         #expect(cache.route([1], to: address, now: .start) == (Self.old, false))
         link.recordSource(try #require(Self.new))

@@ -17,9 +17,10 @@ struct RecordFileTests {
     }
 
     private static let record = Record(
-        key: Key(Array("greeting".utf8)),
-        version: Version(clock: HybridTimestamp(rawValue: 0x0102_0304_0506_0708), origin: 9),
-        kind: .value, expiry: WallTime(milliseconds: 4_000_000_000_000), contentType: .text,
+        key: GrepvineKey(Array("greeting".utf8)),
+        version: GrepvineVersion(
+            clock: HybridTimestamp(rawValue: 0x0102_0304_0506_0708), origin: 9),
+        kind: .value, expiry: GrepvineTime(milliseconds: 4_000_000_000_000), contentType: .text,
         value: Array("hello".utf8))
 
     private static func hex(_ bytes: some Sequence<UInt8>) -> String {
@@ -39,7 +40,7 @@ struct RecordFileTests {
         try Self.withDirectory { directory in
             var writer = try BackupWriter(directory + "/new")
             try writer.add(Self.record)
-            let manifest = try writer.finish(began: WallTime(milliseconds: 12), missing: 3)
+            let manifest = try writer.finish(began: GrepvineTime(milliseconds: 12), missing: 3)
             let path = directory + "/new/records/0000000001.records"
             let bytes = try Data(contentsOf: URL(fileURLWithPath: path))
             #expect(bytes.count == 16384 + 4096)
@@ -84,7 +85,7 @@ struct RecordFileTests {
         try Self.withDirectory { directory in
             var writer = try BackupWriter(directory + "/new")
             for _ in 0..<20 { try writer.add(Self.record) }
-            _ = try writer.finish(began: WallTime(milliseconds: 12), missing: 0)
+            _ = try writer.finish(began: GrepvineTime(milliseconds: 12), missing: 0)
             let path = directory + "/new/records/0000000001.records"
             let original = try Data(contentsOf: URL(fileURLWithPath: path))
             var random = SeededGenerator(seed: 4)
@@ -111,14 +112,14 @@ struct RecordFileTests {
     @Test("a manifest with an impossible count is rejected", arguments: [Int.min, -1, Int.max])
     func impossibleCount(keys: Int) {
         let manifest = BackupManifest(
-            began: WallTime(milliseconds: 99), keys: keys, bytes: 6, files: 7, missing: 0)
+            began: GrepvineTime(milliseconds: 99), keys: keys, bytes: 6, files: 7, missing: 0)
         #expect(BackupManifest(decoding: manifest.encoded) == nil)
     }
 
     @Test("a truncated or corrupt manifest is rejected")
     func manifest() {
         let manifest = BackupManifest(
-            began: WallTime(milliseconds: 99), keys: 5, bytes: 6, files: 7, missing: 0)
+            began: GrepvineTime(milliseconds: 99), keys: 5, bytes: 6, files: 7, missing: 0)
         let text = manifest.encoded
         #expect(BackupManifest(decoding: text) == manifest)
         for length in text.indices {

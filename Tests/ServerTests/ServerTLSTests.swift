@@ -10,8 +10,8 @@ private final class RawClient {
     let connection: Connection
     private let poller: Poller
 
-    init(_ port: UInt16, tls files: TLSConfiguration?) throws {
-        let address = try #require(SocketAddress(Address(host: "127.0.0.1", port: port)))
+    init(_ port: UInt16, tls files: GrepvineTLSConfiguration?) throws {
+        let address = try #require(SocketAddress(GrepvineAddress(host: "127.0.0.1", port: port)))
         poller = try Poller()
         connection = try Connection(to: address)
         try poller.add(connection.descriptor, token: 0, interest: .write)
@@ -41,8 +41,8 @@ private final class RawClient {
 final class ServerTLSTests {
     private let directory = CertificateDirectory(
         "/tmp/grepvine-tls-\(UInt64.random(in: 0...(.max)))")
-    private var running: [(server: Server, thread: WorkerThread)] = []
-    private var admin: TLSConfiguration { .client(directory: directory.path) }
+    private var running: [(server: GrepvineServer, thread: WorkerThread)] = []
+    private var admin: GrepvineTLSConfiguration { .client(directory: directory.path) }
 
     init() throws { try directory.create() }
 
@@ -52,16 +52,20 @@ final class ServerTLSTests {
         directory.remove()
     }
 
-    private func make(_ change: (inout ServerConfiguration) -> Void) throws -> Server {
-        var configuration = ServerConfiguration()
+    private func make(_ change: (inout GrepvineServerConfiguration) -> Void) throws
+        -> GrepvineServer
+    {
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, 0, 0)
         configuration.node.name = "n\(running.count)"
         configuration.tls = .node(directory: directory.path)
         change(&configuration)
-        return try Server(configuration, log: LogWriter(node: "test", minimum: .error))
+        return try GrepvineServer(configuration, log: LogWriter(node: "test", minimum: .error))
     }
 
-    private func start(_ change: (inout ServerConfiguration) -> Void = { _ in }) throws -> Server {
+    private func start(_ change: (inout GrepvineServerConfiguration) -> Void = { _ in }) throws
+        -> GrepvineServer
+    {
         let server = try make(change)
         running.append((server, server.start()))
         return server
@@ -100,7 +104,7 @@ final class ServerTLSTests {
         "nodes in neighbouring modes replicate to one another",
         arguments: [[nil, .accept], [.accept, .prefer], [.prefer, .require]] as [[NodeTLSMode?]])
     func rollingRestart(_ modes: [NodeTLSMode?]) async throws {
-        let placeholder = [Address(host: "127.0.0.1", port: 1)]
+        let placeholder = [GrepvineAddress(host: "127.0.0.1", port: 1)]
         for mode in modes {
             _ = try start {
                 $0.tlsMode = mode
@@ -160,11 +164,11 @@ final class ServerTLSTests {
 
     @Test("beyond loopback a node needs TLS, authentication and encrypted gossip")
     func safeByDefault() throws {
-        var secure = ServerConfiguration()
+        var secure = GrepvineServerConfiguration()
         (secure.listenHost, secure.advertisedHost) = ("0.0.0.0", "127.0.0.1")
         (secure.tls, secure.gossipKeys) = (.node(directory: directory.path), [.random()])
         #expect(try secure.loadCertificates() != nil)
-        let weakenings: [(inout ServerConfiguration) -> Void] = [
+        let weakenings: [(inout GrepvineServerConfiguration) -> Void] = [
             { $0.tls = nil }, { ($0.tlsMode, $0.requiresAuthentication) = (.prefer, true) },
             { $0.requiresAuthentication = false }, { $0.gossipKeys = [] },
             { $0.gossipEncryption = .prefer },
@@ -172,7 +176,7 @@ final class ServerTLSTests {
         for weaken in weakenings {
             var weak = secure
             weaken(&weak)
-            let failure = #expect(throws: Failure.self) { try Server(weak) }
+            let failure = #expect(throws: GrepvineFailure.self) { try GrepvineServer(weak) }
             #expect(failure?.message.contains("allowsInsecure") == true)
             weak.allowsInsecure = true
             _ = try weak.loadCertificates()
@@ -181,7 +185,7 @@ final class ServerTLSTests {
 
     @Test("a wrong certificate stops the node from starting, even with --insecure")
     func wrongFiles() {
-        let mistakes: [(inout ServerConfiguration) -> Void] = [
+        let mistakes: [(inout GrepvineServerConfiguration) -> Void] = [
             { $0.tls = .node(directory: "/nonexistent") }, { $0.tls = self.admin },
             { $0.tlsNodeName = "member" }, { $0.advertisedHost = "elsewhere" },
             { ($0.tls, $0.tlsMode) = (nil, .require) },

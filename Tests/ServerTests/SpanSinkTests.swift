@@ -20,7 +20,7 @@ struct SpanSinkTests {
     @Test("the sink has all spans with wall-clock times when the node has stopped")
     func delivery() async throws {
         let sink = Sink()
-        var configuration = ServerConfiguration()
+        var configuration = GrepvineServerConfiguration()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         configuration.node.name = "n"
         configuration.hooks.logger = GrepvineClosureLogger { _ in }

@@ -12,7 +12,8 @@ struct StateFileTests {
         let members = (UInt64(1)...3).map { number in
             Member(
                 id: NodeID(high: number, low: 0), name: "n\(number)",
-                address: Address(host: "10.0.0.\(number)", port: 7946), respPort: 1, httpPort: 2,
+                address: GrepvineAddress(host: "10.0.0.\(number)", port: 7946), respPort: 1,
+                httpPort: 2,
                 bootEpoch: number, zone: "z", host: "h", weight: 100)
         }
         var state = PersistedNodeState(
@@ -35,10 +36,10 @@ struct StateFileTests {
         "votes, their loss and an unverified topology survive a restart", arguments: [false, true])
     func votes(isVerified: Bool) throws {
         var promised = RegisterVotes()
-        promised.promised = Version(clock: HybridTimestamp(rawValue: 4), origin: 2)
+        promised.promised = GrepvineVersion(clock: HybridTimestamp(rawValue: 4), origin: 2)
         var accepted = promised
         accepted.accepted = RegisterVotes.Proposal(
-            ballot: Version(clock: HybridTimestamp(rawValue: 3), origin: 1),
+            ballot: GrepvineVersion(clock: HybridTimestamp(rawValue: 3), origin: 1),
             topology: TopologyDraft(try Self.planned()).build())
         var state = Self.state
         (state.topology, state.isTopologyVerified) = (try Self.planned(), isVerified)

@@ -121,7 +121,7 @@ struct DisposableScenarioTests {
         draft.replan()
         simulator.drive(0) { node, now in
             node.now = now
-            node.register.propose(draft.build(), awaitsLeases: true, &node.context)
+            node.register.propose(draft.build(), awaitsLeases: true, node.context)
             node.dispatchEvents()
         }
         // The two keep running, but must not hear of the decision.
@@ -153,7 +153,7 @@ struct DisposableScenarioTests {
                 for machine in simulator.machines where old.council.contains(machine.id) {
                     simulator.drive(machine.index) { node, _ in
                         // Adopting the topology again keeps the voter from completing the proposal.
-                        node.register.adopt(old, &node.context)
+                        node.register.adopt(old, node.context)
                         node.context.votes = votes
                     }
                 }
@@ -202,7 +202,8 @@ struct DisposableScenarioTests {
         for number in 0..<300 {
             let value = Array("\(number)".utf8) + Array(repeating: 46, count: 4000)
             #expect(
-                simulator.complete(.set(value: value, expiry: nil), on: Key("k\(number)"), .all))
+                simulator.complete(
+                    .set(value: value, expiry: nil), on: GrepvineKey("k\(number)"), .all))
         }
         let problem = simulator.machines[0].process?.node.health.problem
         #expect(problem?.hasSuffix("evicts keys that they have room for") == true)
@@ -244,8 +245,8 @@ struct DisposableScenarioTests {
 
     @Test(
         "the only seed forms a second cluster, and then joins the first or is not ready (P5)",
-        arguments: [Eviction.s3fifo, .noeviction])
-    func restartedSeed(_ eviction: Eviction) {
+        arguments: [NodeEviction.s3fifo, .noeviction])
+    func restartedSeed(_ eviction: NodeEviction) {
         let simulator = cache(3) { index, configuration in
             configuration.seeds = index == 0 ? [] : [configuration.seeds[0]]
             configuration.expectedNodes = nil
@@ -295,7 +296,8 @@ extension Simulator {
     /// Runs an operation, and returns whether it has succeeded.
     @discardableResult
     fileprivate func complete(
-        _ kind: HistoryChecker.Kind, on key: Key = "k", _ level: Consistency = .quorum,
+        _ kind: HistoryChecker.Kind, on key: GrepvineKey = "k",
+        _ level: GrepvineConsistency = .quorum,
         at index: Int = 0
     ) -> Bool {
         let (before, end) = (checker.succeeded, now + 10 * Self.second)

@@ -112,7 +112,7 @@ struct DistantCluster {
         return Client(try #require(session), simulator)
     }
 
-    func node<Result>(_ index: Int, _ inspect: (borrowing Node) -> Result) -> Result? {
+    func node<Result>(_ index: Int, _ inspect: (Node) -> Result) -> Result? {
         simulator.machines[index].process.map { inspect($0.node) }
     }
 
@@ -124,7 +124,8 @@ struct DistantCluster {
 
     /// The indices of a key's owners, the first one first.
     func owners(of key: String) -> [Int] {
-        let owners = node(0) { $0.topology?.owners(of: Partition(of: Key(key))) ?? [] } ?? []
+        let owners =
+            node(0) { $0.topology?.owners(of: Partition(of: GrepvineKey(key))) ?? [] } ?? []
         return owners.compactMap { owner in simulator.machines.firstIndex { $0.id == owner } }
     }
 

@@ -46,8 +46,8 @@ struct EvictionScenarioTests {
 
     @Test(
         "a popular key stays, and the checker detects its loss if reads are not reported (E2)",
-        arguments: [Consistency.one, .quorum], [false, true])
-    func popularKey(level: Consistency, hasBug: Bool) throws {
+        arguments: [GrepvineConsistency.one, .quorum], [false, true])
+    func popularKey(level: GrepvineConsistency, hasBug: Bool) throws {
         let simulator = try Self.scenario(bug: hasBug ? .unreportedReads : nil).simulator
         simulator.checkPopularKey(readAt: level, through: simulator.machines[0])
         #expect(simulator.violations.contains { $0.hasSuffix("(E2)") } == hasBug)
@@ -74,7 +74,7 @@ extension KeyScenario {
     fileprivate func fill() {
         for number in 0..<100 {
             let value = Array("\(number)\n".utf8) + [UInt8](repeating: 46, count: 8000)
-            call(.set(value: value, expiry: nil), Key("{k}\(number)"), at: owners[0])
+            call(.set(value: value, expiry: nil), GrepvineKey("{k}\(number)"), at: owners[0])
             advance(60)
         }
     }

@@ -5,8 +5,8 @@ import Testing
 
 @Suite("The checker of followers")
 struct FollowerCheckerTests {
-    private static func version(_ number: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: number), origin: 2)
+    private static func version(_ number: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: number), origin: 2)
     }
 
     private static func change(
@@ -14,14 +14,15 @@ struct FollowerCheckerTests {
     ) -> GrepvineChange {
         GrepvineChange(
             key: "k", version: version(number), kind: kind, contentType: .text,
-            expiry: expiry.map { WallTime(milliseconds: $0) }, value: Array(value.utf8))
+            expiry: expiry.map { GrepvineTime(milliseconds: $0) }, value: Array(value.utf8))
     }
 
     private static func final(_ number: UInt64?) -> FinalKeyState {
         let record = number.map {
             Record(key: "k", version: version($0), contentType: .text, value: Array("v".utf8))
         }
-        return FinalKeyState(stored: record, isRequired: true, time: WallTime(milliseconds: 100))
+        return FinalKeyState(
+            stored: record, isRequired: true, time: GrepvineTime(milliseconds: 100))
     }
 
     private static func compare(
@@ -102,7 +103,7 @@ struct FollowerCheckerTests {
         let writes: [HistoryChecker.Kind] = [.set(value: Array("v".utf8), expiry: nil), .delete]
         for (call, kind) in writes.enumerated() {
             history.invoke(.init(kind, "k", .quorum), call)
-            let receipt = WriteReceipt(
+            let receipt = GrepvineWriteReceipt(
                 version: Self.version(UInt64(call) + 1), acks: 2, owners: 3, existed: true)
             history.complete(call, of: "k", .written(receipt))
         }

@@ -61,7 +61,7 @@ struct FollowerScenarioTests {
 
     /// Sets or deletes one of 2,000 keys through a random member.
     private static func write(_ number: Int, in simulator: Simulator) {
-        let key = Key("doc\(Int.random(in: 0..<2_000, using: &simulator.random))")
+        let key = GrepvineKey("doc\(Int.random(in: 0..<2_000, using: &simulator.random))")
         let value = Array("\(number) \(number % 3 == 0 ? "needle" : "hay")".utf8)
         let kind: HistoryChecker.Kind = number % 7 == 0 ? .delete : .set(value: value, expiry: nil)
         let machine = simulator.random.pick(simulator.machines.filter(\.isRecovered))

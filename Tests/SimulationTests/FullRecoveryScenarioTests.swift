@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Recovery of a node whose share exceeds its memory limit (R5)", .long)
 struct FullRecoveryScenarioTests {
-    private static let keys = (0..<50).map { Key("{k}\($0)") }
+    private static let keys = (0..<50).map { GrepvineKey("{k}\($0)") }
 
     /// Stores 200 KiB in one partition, and restarts its last owner with a memory limit.
     private static func restart(withMemory limit: Int) throws -> KeyScenario {
@@ -81,8 +81,9 @@ struct FullRecoveryScenarioTests {
         advance(seconds: 5)
         let topology = try #require(simulator.topologies.latest)
         let tag = try #require(
-            (0..<100).first { !topology.isOwner(small.id, of: Partition(of: Key("\($0)"))) })
-        for key in (0..<50).map({ Key("{\(tag)}\($0)") }) {
+            (0..<100).first { !topology.isOwner(small.id, of: Partition(of: GrepvineKey("\($0)"))) }
+        )
+        for key in (0..<50).map({ GrepvineKey("{\(tag)}\($0)") }) {
             let value = Array(repeating: UInt8(46), count: 4096) + key.bytes
             simulator.call(.init(.set(value: value, expiry: nil), key, .all), of: 0, at: lost)
         }

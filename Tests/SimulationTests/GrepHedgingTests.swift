@@ -9,11 +9,11 @@ import Testing
 struct GrepHedgingTests {
     /// Returns a cluster with enough data for several batches per owner, and each document's line
     /// count.
-    private static func cluster(seed: UInt64) throws -> (SimulatedGrepCluster, [Key: Int]) {
-        var lines: [Key: Int] = [:]
+    private static func cluster(seed: UInt64) throws -> (SimulatedGrepCluster, [GrepvineKey: Int]) {
+        var lines: [GrepvineKey: Int] = [:]
         let documents = (0..<45).map { number -> (String, [UInt8]) in
             let count = 600 + number * 7
-            lines[Key("doc/\(number)")] = count
+            lines[GrepvineKey("doc/\(number)")] = count
             let text = (0..<count).map { "a needle \(number) \($0) in some hay\n" }
             return ("doc/\(number)", Array(text.joined().utf8))
         }
@@ -65,7 +65,7 @@ struct GrepHedgingTests {
         #expect(won > 0 && won < hedges, "\(won) of \(hedges)")
     }
 
-    private static func counts(_ hits: [DocumentHit]) -> [Key: Int] {
+    private static func counts(_ hits: [GrepHit]) -> [GrepvineKey: Int] {
         Dictionary(hits.map { ($0.key, $0.matchingLines) }) { $0 + $1 }
     }
 }

@@ -37,7 +37,7 @@ struct GrepPagesTests {
             var query = Self.query(&random)
             for index in 0..<3 where !cluster.isUp(index) { cluster.restart(index) }
             let unpaged = try #require(try completePage(query, cluster, &random))
-            var hits: [DocumentHit] = []
+            var hits: [GrepHit] = []
             repeat {
                 if Int.random(in: 0..<4, using: &random) == 0 {
                     killOrRestartNode(cluster, &random)
@@ -66,7 +66,7 @@ struct GrepPagesTests {
     /// Retries on random nodes until a page is complete, as a client would.
     private func completePage(
         _ query: GrepQuery, _ cluster: SimulatedGrepCluster, _ random: inout SeededGenerator
-    ) throws -> (hits: [DocumentHit], cursor: String?)? {
+    ) throws -> (hits: [GrepHit], cursor: String?)? {
         for _ in 0..<10 {
             let up = (0..<3).filter { cluster.isUp($0) }
             if let page = try cluster.page(query, at: up.randomElement(using: &random)!) {
@@ -81,15 +81,15 @@ struct GrepPagesTests {
 /// A list of hits in which the parts of a document that spans pages are merged.
 private struct JoinedHits: Equatable {
     private struct Document: Equatable {
-        var key: Key
-        var version: Version
+        var key: GrepvineKey
+        var version: GrepvineVersion
         var matchingLines: Int
-        var lines: [DocumentHit.Line]
+        var lines: [GrepHit.Line]
     }
 
     private var documents: [Document] = []
 
-    init(_ hits: [DocumentHit]) {
+    init(_ hits: [GrepHit]) {
         for hit in hits {
             if let last = documents.last, last.key == hit.key {
                 documents[documents.count - 1].matchingLines += hit.matchingLines

@@ -7,11 +7,12 @@ struct HistoryCheckerTests {
     /// Builds a history event by event and feeds it to a checker.
     private struct HistoryBuilder {
         var checker = HistoryChecker(skew: .zero)
-        private var time = WallTime(milliseconds: 1_000_000)
+        private var time = GrepvineTime(milliseconds: 1_000_000)
 
         @discardableResult
         mutating func begin(
-            _ kind: HistoryChecker.Kind, _ key: Key = "k", _ level: Consistency = .quorum,
+            _ kind: HistoryChecker.Kind, _ key: GrepvineKey = "k",
+            _ level: GrepvineConsistency = .quorum,
             usesMinVersion: Bool = false
         ) -> Int {
             time = time + .milliseconds(10)
@@ -24,13 +25,15 @@ struct HistoryCheckerTests {
             checker.complete(call, outcome, at: time)
         }
 
-        mutating func set(_ text: String, _ version: UInt64, _ level: Consistency = .quorum) {
+        mutating func set(_ text: String, _ version: UInt64, _ level: GrepvineConsistency = .quorum)
+        {
             end(begin(.set(value: Array(text.utf8), expiry: nil), "k", level), wrote(version))
         }
 
         mutating func delete(_ version: UInt64) { end(begin(.delete), wrote(version)) }
 
-        mutating func get(_ text: String, _ version: UInt64, _ level: Consistency = .quorum) {
+        mutating func get(_ text: String, _ version: UInt64, _ level: GrepvineConsistency = .quorum)
+        {
             end(begin(.get, "k", level), read(text, version))
         }
 
@@ -38,22 +41,22 @@ struct HistoryCheckerTests {
 
         mutating func advance(_ duration: Duration) { time = time + duration }
 
-        var soon: WallTime { time + .seconds(1) }
+        var soon: GrepvineTime { time + .seconds(1) }
     }
 
-    private static func version(_ number: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: number), origin: 1)
+    private static func version(_ number: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: number), origin: 1)
     }
 
     private static func wrote(_ number: UInt64, acks: Int = 2) -> HistoryChecker.Outcome {
-        .written(WriteReceipt(version: version(number), acks: acks, owners: 3))
+        .written(GrepvineWriteReceipt(version: version(number), acks: acks, owners: 3))
     }
 
     private static func read(
-        _ text: String, _ number: UInt64, expiry: WallTime? = nil
+        _ text: String, _ number: UInt64, expiry: GrepvineTime? = nil
     ) -> HistoryChecker.Outcome {
         .entry(
-            Entry(
+            GrepvineEntry(
                 value: Array(text.utf8), contentType: .text, version: version(number),
                 expiry: expiry, mayBeStale: false))
     }
@@ -194,7 +197,7 @@ struct HistoryCheckerTests {
 
     @Test("reading a definitely failed write is a violation, before or after the failure")
     func denied() {
-        let failure = HistoryChecker.Outcome.failed(Failure(.unavailable, "no"))
+        let failure = HistoryChecker.Outcome.failed(GrepvineFailure(.unavailable, "no"))
         let before = violations { builder in
             let write = builder.begin(.set(value: Array("a".utf8), expiry: nil))
             builder.end(write, failure)
@@ -269,7 +272,7 @@ struct HistoryCheckerTests {
             } == [])
         let failed = violations { builder in
             builder.set("a", 10)
-            builder.end(builder.begin(.delete), .failed(Failure(.unavailable, "no")))
+            builder.end(builder.begin(.delete), .failed(GrepvineFailure(.unavailable, "no")))
             builder.getNothing()
         }
         #expect(failed.count == 1)

@@ -26,7 +26,7 @@ struct JobScenarioTests {
     func deletion(seed: UInt64) throws {
         let scenario = try JobScenario(seed: seed)
         let simulator = scenario.simulator
-        let keys = (0..<300).map { Key("doc\($0)") }
+        let keys = (0..<300).map { GrepvineKey("doc\($0)") }
         try scenario.write(keys[..<250], "needle")
         try scenario.write(keys[250...], "hay")
         try scenario.createJob()
@@ -61,7 +61,7 @@ struct JobScenarioTests {
     func compaction(seed: UInt64) throws {
         let scenario = try JobScenario(seed: seed)
         let (simulator, staysDown) = (scenario.simulator, seed == Self.seeds[0])
-        let keys = (0..<100).map { Key("doc\($0)") }
+        let keys = (0..<100).map { GrepvineKey("doc\($0)") }
         try scenario.write(keys[...], "needle")
         try scenario.write(keys[...], "hay")
         func hasNeedle(_ process: SimulatedProcess) -> Bool {
@@ -111,9 +111,9 @@ private final class JobScenario {
         return record?.value.withUnsafeBytes { try? Job(decoding: $0) }
     }
 
-    func exists(_ key: Key) -> Bool { newest(key)?.isLive(at: simulator.wall) ?? false }
+    func exists(_ key: GrepvineKey) -> Bool { newest(key)?.isLive(at: simulator.wall) ?? false }
 
-    func write(_ keys: ArraySlice<Key>, _ text: String) throws {
+    func write(_ keys: ArraySlice<GrepvineKey>, _ text: String) throws {
         let first = simulator.calls.count
         for (index, key) in keys.enumerated() {
             simulator.call(
@@ -159,7 +159,7 @@ private final class JobScenario {
         try #require(condition(), "timed out waiting until \(goal)")
     }
 
-    private func newest(_ key: Key) -> Record? {
+    private func newest(_ key: GrepvineKey) -> Record? {
         nodes.filter { $0.node.context.isOwner(of: Partition(of: key)) }
             .compactMap { $0.node.store.find(key)?.record }.max { $0.version < $1.version }
     }

@@ -41,7 +41,8 @@ struct KeyScenario {
     }
 
     func call(
-        _ kind: HistoryChecker.Kind, _ key: Key = "k", _ level: Consistency = .quorum,
+        _ kind: HistoryChecker.Kind, _ key: GrepvineKey = "k",
+        _ level: GrepvineConsistency = .quorum,
         at machine: Int, usesMinVersion: Bool = false
     ) {
         let client = simulator.calls.count % simulator.clients.count
@@ -57,12 +58,12 @@ struct KeyScenario {
         }
     }
 
-    func node<Result>(_ machine: Int, _ inspect: (borrowing Node) -> Result) -> Result? {
+    func node<Result>(_ machine: Int, _ inspect: (Node) -> Result) -> Result? {
         simulator.machines[machine].process.map { inspect($0.node) }
     }
 
     /// Returns the version of `key` that the machine stores, if any.
-    func version(_ machine: Int, _ key: Key = "k") -> Version? {
+    func version(_ machine: Int, _ key: GrepvineKey = "k") -> GrepvineVersion? {
         simulator.machines[machine].process.flatMap { process in
             key.bytes.withUnsafeBytes { bytes in
                 let hash = process.node.store.hash(of: bytes, partition: Partition(of: key))

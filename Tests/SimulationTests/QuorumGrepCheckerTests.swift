@@ -13,15 +13,15 @@ struct QuorumGrepCheckerTests {
             (["blue", "green"], false, false),
         ])
     func exchanges(_ values: [String], mayFind: Bool, mustFind: Bool) {
-        let version = Version(clock: HybridTimestamp(rawValue: 5), origin: 1)
-        let (time, query) = (WallTime(milliseconds: 1000), GrepQuery("red"))
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 5), origin: 1)
+        let (time, query) = (GrepvineTime(milliseconds: 1000), GrepQuery("red"))
         var checker = QuorumGrepChecker()
         for (call, value) in values.enumerated() {
             checker.invoke(.init(.exchange(Array(value.utf8)), "k", .quorum), call)
             checker.complete(call, of: "k", .exchanged(nil, version))
         }
         let start = QuorumGrepChecker.Start(time: time, committed: ["k": version])
-        let hit = DocumentHit(key: "k", version: version, matchingLines: 1)
+        let hit = GrepHit(key: "k", version: version, matchingLines: 1)
         #expect((checker.fault(of: hit, query, start, skew: .zero) == nil) == mayFind)
         #expect(checker.mustFind("k", query, start, end: time) == mustFind)
     }

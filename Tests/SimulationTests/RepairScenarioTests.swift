@@ -71,7 +71,8 @@ struct RepairScenarioTests {
         for number in 0..<200 {
             let value = Array("\(number)\n".utf8) + [UInt8](repeating: 46, count: 8000)
             scenario.call(
-                .set(value: value, expiry: nil), Key("{k}\(number)"), at: scenario.owners[1])
+                .set(value: value, expiry: nil), GrepvineKey("{k}\(number)"), at: scenario.owners[1]
+            )
             scenario.advance(20)
         }
         scenario.advance(60_000)
@@ -94,7 +95,7 @@ struct RepairScenarioTests {
         }
         for number in 0..<300 {
             let value = Array("\(number)\n".utf8) + [UInt8](repeating: 46, count: 8000)
-            scenario.call(.set(value: value, expiry: nil), Key("{k}\(number)"), at: 2)
+            scenario.call(.set(value: value, expiry: nil), GrepvineKey("{k}\(number)"), at: 2)
             scenario.advance(20)
         }
         try #require((100..<300).contains(scenario.simulator.checker.succeeded))
@@ -148,7 +149,7 @@ struct RepairScenarioTests {
         scenario.simulator.network.heal()
         scenario.cut(off: scenario.owners[1])
         scenario.simulator.drive(corrupted) { node, _ in
-            node.antiEntropy.scrub(Partition(of: "k"), &node.context, &node.replica)
+            node.antiEntropy.scrub(Partition(of: "k"), node.context, node.replica)
             node.dispatchEvents()
         }
         scenario.advance(2_000)
@@ -172,7 +173,7 @@ struct RepairScenarioTests {
 extension KeyScenario {
     /// Overwrites one byte of the stored value of `k` to simulate memory corruption.
     fileprivate func corruptValue(_ machine: Int) -> Bool {
-        let key = Key("k")
+        let key = GrepvineKey("k")
         return node(machine) { node in
             key.bytes.withUnsafeBytes { bytes in
                 let hash = node.store.hash(of: bytes, partition: Partition(of: key))

@@ -28,14 +28,14 @@ struct ReplacementScenarioTests {
         simulator.run(until: simulator.now + seconds * 1_000_000_000)
     }
 
-    private func call(_ kind: HistoryChecker.Kind, _ key: Key, at machine: Int) {
+    private func call(_ kind: HistoryChecker.Kind, _ key: GrepvineKey, at machine: Int) {
         let client = simulator.calls.count % simulator.clients.count
         simulator.call(
             .init(kind, key, .quorum, usesMinVersion: false), of: client,
             at: simulator.machines[machine])
     }
 
-    private func value(_ key: Key, at machine: Int) -> [UInt8]? {
+    private func value(_ key: GrepvineKey, at machine: Int) -> [UInt8]? {
         simulator.isFinalPhase = true
         call(.get, key, at: machine)
         advance(1)

@@ -21,7 +21,7 @@ struct ReplicationScenarioTests {
     }
 
     /// Returns the indices of a key's owners and of the one node that does not own it.
-    private func placement(of key: Key) throws -> (owners: [Int], other: Int) {
+    private func placement(of key: GrepvineKey) throws -> (owners: [Int], other: Int) {
         let known = simulator.machines[0].process.flatMap { $0.node.topology }
         let topology = try #require(known)
         let owners = topology.owners(of: Partition(of: key)).compactMap { owner in

@@ -11,10 +11,10 @@ import Testing
 /// owners purge without it. All keys are in one partition.
 @Suite("Scenarios in which an owner must resync after tombstone GC", .long)
 struct ResyncScenarioTests {
-    private static let deleted: Key = "k"
-    private static let replaced: Key = "{k}replaced"
-    private static let unchanged: Key = "{k}kept"
-    private static let new: Key = "{k}new"
+    private static let deleted: GrepvineKey = "k"
+    private static let replaced: GrepvineKey = "{k}replaced"
+    private static let unchanged: GrepvineKey = "{k}kept"
+    private static let new: GrepvineKey = "{k}new"
 
     /// Returns a scenario in which the last owner is isolated with three keys. Meanwhile one key is
     /// deleted, one is overwritten with an expiring value, and a new key is written.

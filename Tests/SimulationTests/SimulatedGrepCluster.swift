@@ -27,7 +27,8 @@ final class SimulatedGrepCluster {
             let machine = simulator.machines[index % 3]
             let number = simulator.calls.count
             simulator.call(
-                .init(.set(value: document.1, expiry: nil), Key(document.0), .quorum), of: 0,
+                .init(.set(value: document.1, expiry: nil), GrepvineKey(document.0), .quorum),
+                of: 0,
                 at: machine)
             try wait("\(document.0) is stored") { self.simulator.calls[number].isOver }
         }
@@ -52,7 +53,7 @@ final class SimulatedGrepCluster {
     /// Returns one page of a grep, or nil if the grep failed or was incomplete.
     func page(
         _ query: GrepQuery, at machine: Int
-    ) throws -> (hits: [DocumentHit], cursor: String?)? {
+    ) throws -> (hits: [GrepHit], cursor: String?)? {
         let number = simulator.calls.count
         simulator.grep(query, of: 0, at: simulator.machines[machine])
         try wait("a page of \(query.pattern) ends") { self.simulator.calls[number].isOver }
@@ -67,14 +68,14 @@ final class SimulatedGrepCluster {
     func grep(
         _ query: GrepQuery, at machine: Int, pausing victim: Int, after delay: Int64,
         for pause: Int64, loss: Double = 0
-    ) throws -> (hits: [DocumentHit], summary: GrepSummary?, elapsed: Int64) {
+    ) throws -> (hits: [GrepHit], summary: GrepSummary?, elapsed: Int64) {
         let number = simulator.calls.count
         let start = simulator.now
         simulator.network.conditions.loss = loss
         simulator.grep(query, of: 0, at: simulator.machines[machine])
         simulator.run(until: start + delay)
         simulator.machines[victim].isPaused = true
-        var (hits, summary, elapsed) = ([DocumentHit](), GrepSummary?.none, Int64(0))
+        var (hits, summary, elapsed) = ([GrepHit](), GrepSummary?.none, Int64(0))
         try wait("a grep for \(query.pattern) ends", step: 10_000_000) {
             if self.simulator.now >= start + delay + pause { self.resume(victim) }
             guard self.simulator.calls[number].isOver else { return false }

@@ -45,7 +45,7 @@ struct SlowLinkTests {
         simulator.areFaultsEnabled = false
         simulator.start(0)
         simulator.run(until: simulator.now + Simulator.second)
-        for key in ["a", "b", "c"] as [Key] {
+        for key in ["a", "b", "c"] as [GrepvineKey] {
             let operation = HistoryChecker.Operation(
                 .set(value: Self.value + key.bytes, expiry: nil), key, .all)
             simulator.call(operation, of: 0, at: simulator.machines[0])
@@ -132,7 +132,7 @@ struct SlowLinkTests {
             node.now = moment
             node.reads.read(
                 "k", level: .one, atLeast: nil, purpose: .feed(0),
-                deadline: moment.instant + .milliseconds(200), &node.context, &node.replica)
+                deadline: moment.instant + .milliseconds(200), node.context, node.replica)
         }
         scenario.advance(5_000)
         #expect(scenario.node(scenario.nonOwner) { $0.reads.count } == 1)

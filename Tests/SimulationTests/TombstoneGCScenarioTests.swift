@@ -93,7 +93,7 @@ struct TombstoneGCScenarioTests {
         let scenario = try Self.scenario(bug: bug)
         let (writer, missed) = (scenario.nonOwner, scenario.owners[2])
         // Choose keys from the partition that the writer does not own.
-        let keys = (0..<100_000).lazy.map { Key("k\($0)") }.filter {
+        let keys = (0..<100_000).lazy.map { GrepvineKey("k\($0)") }.filter {
             Partition(of: $0) == Partition(of: "k")
         }.prefix(20)
         scenario.cut(off: missed)

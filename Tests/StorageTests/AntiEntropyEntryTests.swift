@@ -8,8 +8,8 @@ struct AntiEntropyEntryTests {
     private static func store() -> TestStore {
         let store = TestStore(seed: 3)
         for number in 0..<3000 {
-            let key = Key("key-\(number % 900)")
-            let version = Version.at(UInt64(number + 1))
+            let key = GrepvineKey("key-\(number % 900)")
+            let version = GrepvineVersion.at(UInt64(number + 1))
             store.merge(
                 number % 7 == 0
                     ? .tombstone(key, version)
@@ -38,7 +38,7 @@ struct AntiEntropyEntryTests {
                 #expect(store.store.find(entry, salt: 6) == nil)
             }
             var early: [AntiEntropyEntry] = []
-            let limit = Version.at(1500).clock
+            let limit = GrepvineVersion.at(1500).clock
             _ = store.store.entries(of: partition, upTo: limit, salt: 5, into: &early)
             #expect(Set(early) == Set(entries.filter { $0.clock <= limit }))
         }
@@ -88,7 +88,7 @@ struct AntiEntropyEntryTests {
             of: partition, upTo: HybridTimestamp(rawValue: .max), salt: 1, into: &entries)
         let victim = try #require(
             entries.compactMap { store.store.find($0, salt: 1) }.first { $0.value.count > 1 })
-        let key = Key(Array(victim.key))
+        let key = GrepvineKey(Array(victim.key))
         UnsafeMutableRawPointer(mutating: try #require(victim.value.baseAddress))
             .storeBytes(of: 255, as: UInt8.self)
         let outcome = store.store.scrub(partition)

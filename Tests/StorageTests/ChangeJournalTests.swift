@@ -7,8 +7,8 @@ struct ChangeJournalTests {
     private struct Change: Equatable {
         var kind: ChangeJournal.Kind
         var key: [UInt8]
-        var version: Version
-        var time = WallTime(milliseconds: 0)
+        var version: GrepvineVersion
+        var time = GrepvineTime(milliseconds: 0)
     }
 
     private static func changes(of journal: ChangeJournal) -> [Change] {
@@ -22,7 +22,7 @@ struct ChangeJournalTests {
 
     private static func store(journalSize: Int = 1 << 20) -> (TestStore, ChangeJournal) {
         let store = TestStore()
-        let journal = ChangeJournal(memoryLimit: journalSize, now: WallTime(milliseconds: 0))
+        let journal = ChangeJournal(memoryLimit: journalSize, now: GrepvineTime(milliseconds: 0))
         store.store.keyChanges.journal = journal
         return (store, journal)
     }
@@ -32,13 +32,13 @@ struct ChangeJournalTests {
         arguments: [256, 4096, 30_000])
     func model(limit: Int) {
         var generator = SeededGenerator(seed: UInt64(limit))
-        let journal = ChangeJournal(memoryLimit: limit, now: WallTime(milliseconds: 0))
+        let journal = ChangeJournal(memoryLimit: limit, now: GrepvineTime(milliseconds: 0))
         var model: [Change] = []
         let keys = (0..<40).map { [UInt8](repeating: $0, count: $0 == 7 ? 2500 : 1 + Int($0)) }
         for number in 1...3000 {
             let key = keys[Int(generator.next() % (number % 3 == 0 ? 2 : 40))]
             let kind = [ChangeJournal.Kind.set, .set, .delete, .expire][Int(generator.next() % 4)]
-            journal.now = WallTime(milliseconds: Int64(number))
+            journal.now = GrepvineTime(milliseconds: Int64(number))
             model.append(
                 Change(kind: kind, key: key, version: .at(UInt64(number)), time: journal.now))
             key.withUnsafeBytes { journal.append(kind, $0, Self.hash(key), .at(UInt64(number))) }
@@ -62,7 +62,7 @@ struct ChangeJournalTests {
 
     @Test("memory is allocated as the journal grows, and most of the limit holds entries")
     func memory() {
-        let journal = ChangeJournal(memoryLimit: 1 << 20, now: WallTime(milliseconds: 0))
+        let journal = ChangeJournal(memoryLimit: 1 << 20, now: GrepvineTime(milliseconds: 0))
         #expect(journal.bytes == 0)
         [UInt8](repeating: 1, count: 16).withUnsafeBytes { key in
             for _ in 0..<30_000 { journal.append(.set, key, KeyHash(bits: 1), .at(1)) }
@@ -72,7 +72,7 @@ struct ChangeJournalTests {
 
     @Test("the index takes no memory until a lookup or a backlog needs it")
     func lazyIndex() {
-        let journal = ChangeJournal(memoryLimit: 1 << 20, now: WallTime(milliseconds: 0))
+        let journal = ChangeJournal(memoryLimit: 1 << 20, now: GrepvineTime(milliseconds: 0))
         [UInt8](repeating: 1, count: 16).withUnsafeBytes { key in
             #expect(journal.latestEntries(of: key, KeyHash(bits: 1)).write?.offset == nil)
             for _ in 0..<10 { journal.append(.set, key, KeyHash(bits: 1), .at(1)) }
@@ -99,11 +99,11 @@ struct ChangeJournalTests {
         store.merge(Record(key: "copied", version: .at(7)))
         #expect(
             Self.changes(of: journal) == [
-                Change(kind: .set, key: Key("a").bytes, version: .at(2)),
-                Change(kind: .set, key: Key("a").bytes, version: .at(3)),
-                Change(kind: .delete, key: Key("absent").bytes, version: .at(4)),
-                Change(kind: .set, key: Key("b").bytes, version: .at(6)),
-                Change(kind: .delete, key: Key("a").bytes, version: .at(6)),
+                Change(kind: .set, key: GrepvineKey("a").bytes, version: .at(2)),
+                Change(kind: .set, key: GrepvineKey("a").bytes, version: .at(3)),
+                Change(kind: .delete, key: GrepvineKey("absent").bytes, version: .at(4)),
+                Change(kind: .set, key: GrepvineKey("b").bytes, version: .at(6)),
+                Change(kind: .delete, key: GrepvineKey("a").bytes, version: .at(6)),
             ])
     }
 
@@ -112,7 +112,7 @@ struct ChangeJournalTests {
         let (store, journal) = Self.store()
         store.store.keyChanges.setFilter(.all, for: .broadcastTracking)
         _ = store.store.merge(
-            batch: (0..<10_500).map { Record(key: Key("\($0)"), version: .at(1)) })
+            batch: (0..<10_500).map { Record(key: GrepvineKey("\($0)"), version: .at(1)) })
         let dropped = store.store.keyChanges.take().droppedCount
         #expect(dropped == 500 && journal.head == 10_500 && journal.oldest == 0)
     }
@@ -122,11 +122,11 @@ struct ChangeJournalTests {
         arguments: [true, false])
     func expiry(isScanned: Bool) {
         let (store, journal) = Self.store()
-        let now = WallTime(milliseconds: 20)
-        store.merge(Record(key: "a", version: .at(1), expiry: WallTime(milliseconds: 10)))
+        let now = GrepvineTime(milliseconds: 20)
+        store.merge(Record(key: "a", version: .at(1), expiry: GrepvineTime(milliseconds: 10)))
         journal.now = now
         if isScanned { store.store.expire(budget: 1000, now: now) }
-        #expect(store.purge(Partition(of: Key("a")), behind: HybridTimestamp(now)) == 1)
+        #expect(store.purge(Partition(of: GrepvineKey("a")), behind: HybridTimestamp(now)) == 1)
         #expect(Self.changes(of: journal).map(\.kind) == [.set, .expire])
     }
 }

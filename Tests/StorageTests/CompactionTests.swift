@@ -14,7 +14,7 @@ struct CompactionTests {
     func overwriting() {
         let segmentSize = 64 << 10
         let store = TestStore(segmentSize: segmentSize, pageLines: 32)
-        let keys = (0..<2000).map { Key("key-\($0)") }
+        let keys = (0..<2000).map { GrepvineKey("key-\($0)") }
         var generator = SeededGenerator(seed: 1)
         for step in 0..<50 * keys.count {
             let number = Int.random(in: 0..<keys.count, using: &generator)
@@ -60,13 +60,15 @@ struct CompactionTests {
             for number in 0..<300 {
                 store.merge(
                     Record(
-                        key: Key("\(number)"), version: .at(round),
+                        key: GrepvineKey("\(number)"), version: .at(round),
                         value: Self.value(number, Int(round))))
             }
         }
         let before = store.scanned().byKey
         var calls = 0
-        while store.store.compact(budget: 512, now: WallTime(milliseconds: 0)) > 0, calls < 10_000 {
+        while store.store.compact(budget: 512, now: GrepvineTime(milliseconds: 0)) > 0,
+            calls < 10_000
+        {
             calls += 1
         }
         #expect(calls < 10_000)
@@ -104,7 +106,7 @@ struct CompactionTests {
     func accounting() {
         let store = TestStore()
         for number in 0..<3000 {
-            let key = Key("\(number * number % 701)")
+            let key = GrepvineKey("\(number * number % 701)")
             store.merge(
                 number % 4 == 0
                     ? .tombstone(key, .at(UInt64(number + 1)))

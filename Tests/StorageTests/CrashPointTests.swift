@@ -85,7 +85,9 @@ struct CrashPointTests {
                 seed: 5, pageLines: 2))
     }
 
-    private static func key(_ number: Int) -> Key { Key(Array("key \(number)".utf8)) }
+    private static func key(_ number: Int) -> GrepvineKey {
+        GrepvineKey(Array("key \(number)".utf8))
+    }
 
     /// Writes, deletes, purges and compacts until the disk crashes. Returns the acknowledged writes
     /// and the write in progress at the crash, if any.
@@ -105,8 +107,9 @@ struct CrashPointTests {
                 bytes.withUnsafeBytes { value in
                     store.merge(
                         key: key,
-                        hash: store.hash(of: key, partition: Partition(of: Key(Array(key)))),
-                        version: Version(
+                        hash: store.hash(
+                            of: key, partition: Partition(of: GrepvineKey(Array(key)))),
+                        version: GrepvineVersion(
                             clock: HybridTimestamp(rawValue: UInt64(clock)), origin: 2),
                         kind: value.isEmpty ? .tombstone : .value, value: value)
                 }
@@ -123,8 +126,8 @@ struct CrashPointTests {
                 for partition in Partition.all {
                     _ = store.purge(partition, behind: HybridTimestamp(rawValue: UInt64(clock)))
                 }
-                _ = store.compact(budget: 1 << 20, now: WallTime(milliseconds: 0))
-                _ = store.evict(budget: 1 << 20, now: WallTime(milliseconds: 0))
+                _ = store.compact(budget: 1 << 20, now: GrepvineTime(milliseconds: 0))
+                _ = store.evict(budget: 1 << 20, now: GrepvineTime(milliseconds: 0))
                 try disk.writeCheckpoint(&store)
             } catch {
                 return (acknowledged, (number, value))
@@ -151,7 +154,8 @@ struct CrashPointTests {
             disk.read(into: &next)
             for (number, value) in acknowledged {
                 let found = Self.key(number).bytes.withUnsafeBytes { key in
-                    next.load(key, next.hash(of: key, partition: Partition(of: Key(Array(key)))))?
+                    next.load(
+                        key, next.hash(of: key, partition: Partition(of: GrepvineKey(Array(key)))))?
                         .record
                 }
                 let clock = found.flatMap {

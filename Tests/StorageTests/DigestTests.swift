@@ -5,8 +5,8 @@ import Testing
 @Suite("Partition digests of a store")
 struct DigestTests {
     private static let records: [Record] = (0..<800).map { number in
-        let key = Key("key-\(number % 200)")
-        let version = Version.at(UInt64(number * 7919 % 800), UInt64(number))
+        let key = GrepvineKey("key-\(number % 200)")
+        let version = GrepvineVersion.at(UInt64(number * 7919 % 800), UInt64(number))
         return number % 5 == 0
             ? .tombstone(key, version)
             : Record(key: key, version: version, value: Array(repeating: 1, count: number % 90))

@@ -12,10 +12,10 @@ struct EvictionTests {
     }
 
     private static func record(
-        _ number: Int, _ version: UInt64, _ length: Int = 200, expiry: WallTime? = nil
+        _ number: Int, _ version: UInt64, _ length: Int = 200, expiry: GrepvineTime? = nil
     ) -> Record {
         Record(
-            key: Key("key-\(number)"), version: .at(version), expiry: expiry,
+            key: GrepvineKey("key-\(number)"), version: .at(version), expiry: expiry,
             value: Array(repeating: 5, count: length))
     }
 
@@ -28,9 +28,9 @@ struct EvictionTests {
             #expect(store.merge(Self.record(number, version)) == .accepted)
             // The compactor may use one extra segment.
             #expect(store.statistics.allocatedBytes <= Self.limit + Self.limit / 64 + 4096)
-            if number % 20 == 0 { for key in hot { _ = store.read(Key("key-\(key)")) } }
+            if number % 20 == 0 { for key in hot { _ = store.read(GrepvineKey("key-\(key)")) } }
         }
-        #expect(hot.allSatisfy { store.record(Key("key-\($0)")) != nil })
+        #expect(hot.allSatisfy { store.record(GrepvineKey("key-\($0)")) != nil })
         let statistics = store.statistics
         #expect(statistics.liveBytes > Self.limit / 2)
         #expect(statistics.evictions.unread > 40_000)
@@ -46,12 +46,12 @@ struct EvictionTests {
         func fill(_ numbers: Range<Int>) {
             for number in numbers {
                 store.merge(Self.record(number, UInt64(number), 1000))
-                _ = store.read(Key("key-\(number)"))
+                _ = store.read(GrepvineKey("key-\(number)"))
             }
         }
         fill(1..<1500)
         var lock = Self.record(0, 1500, length)
-        lock.version = Version(clock: lock.version.clock, origin: isAtomic ? 3 : 2)
+        lock.version = GrepvineVersion(clock: lock.version.clock, origin: isAtomic ? 3 : 2)
         store.merge(lock)
         fill(1501..<1800)
         #expect((store.record(lock.key) != nil) == stays)
@@ -82,7 +82,7 @@ struct EvictionTests {
     func deletes() {
         let store = Self.store()
         for number in 0..<500 {
-            store.merge(.tombstone(Key("gone-\(number)"), .at(UInt64(number + 1))))
+            store.merge(.tombstone(GrepvineKey("gone-\(number)"), .at(UInt64(number + 1))))
         }
         for number in 0..<40_000 {
             store.merge(Self.record(number, UInt64(number + 1000)))
@@ -94,10 +94,10 @@ struct EvictionTests {
     @Test("expired values are evicted first, even if recently read")
     func expired() {
         let store = Self.store()
-        let now = WallTime(milliseconds: 10_000)
+        let now = GrepvineTime(milliseconds: 10_000)
         for number in 0..<2000 {
-            store.merge(Self.record(number, 1, expiry: WallTime(milliseconds: 5000)))
-            _ = store.read(Key("key-\(number)"))
+            store.merge(Self.record(number, 1, expiry: GrepvineTime(milliseconds: 5000)))
+            _ = store.read(GrepvineKey("key-\(number)"))
         }
         store.store.evict(budget: 0, now: now)
         var number = 2000
@@ -112,7 +112,7 @@ struct EvictionTests {
     /// A record that arrives after its key was evicted, and the expected merge outcome.
     struct LateWriteCase: CustomTestStringConvertible, Sendable {
         let name: String
-        let incoming: @Sendable (Key) -> Record
+        let incoming: @Sendable (GrepvineKey) -> Record
         let outcome: MergeOutcome
 
         var testDescription: String { name }
@@ -132,7 +132,7 @@ struct EvictionTests {
                 outcome: .evicted(limit)),
         ]
 
-        static func value(_ key: Key, _ version: Version) -> Record {
+        static func value(_ key: GrepvineKey, _ version: GrepvineVersion) -> Record {
             Record(key: key, version: version, value: [1])
         }
     }
@@ -144,11 +144,11 @@ struct EvictionTests {
         // With many other keys the eight-entry history overflows, and only the partition's floor
         // remains.
         let store = Self.store(historySize: 8)
-        let key = Key("{a}k")
+        let key = GrepvineKey("{a}k")
         store.merge(LateWriteCase.value(key, .at(10, 1)))
         #expect(store.evictRecord(of: key, upTo: .at(10, 1)))
         for other in 0..<others {
-            _ = store.evictRecord(of: Key("{a}\(other)"), upTo: .at(10, 1))
+            _ = store.evictRecord(of: GrepvineKey("{a}\(other)"), upTo: .at(10, 1))
         }
         #expect(store.record(key) == nil)
         #expect(store.merge(`case`.incoming(key)) == `case`.outcome)
@@ -186,7 +186,7 @@ struct EvictionTests {
         store.store.configureEviction(
             owned: Array(Partition.all), deciding: Partition.all.filter { $0.number % 2 == 0 },
             notifiesOwners: true)
-        var notified: [Key] = []
+        var notified: [GrepvineKey] = []
         var written = 0
         while notified.count < 100, written < 20_000 {
             written += 1
@@ -222,16 +222,18 @@ struct EvictionTests {
         let partition = Partition(of: "{a}")
         for number in 0..<20 {
             source.merge(
-                Record(key: Key("{a}\(number)"), version: .at(10), value: [1]))
-            copy.merge(Record(key: Key("{a}\(number)"), version: .at(4), value: [0]))
+                Record(key: GrepvineKey("{a}\(number)"), version: .at(10), value: [1]))
+            copy.merge(Record(key: GrepvineKey("{a}\(number)"), version: .at(4), value: [0]))
         }
-        for number in 0..<10 { _ = source.evictRecord(of: Key("{a}\(number)"), upTo: .at(10)) }
+        for number in 0..<10 {
+            _ = source.evictRecord(of: GrepvineKey("{a}\(number)"), upTo: .at(10))
+        }
         for number in 10..<20 {
-            copy.merge(Record(key: Key("{a}\(number)"), version: .at(10), value: [1]))
+            copy.merge(Record(key: GrepvineKey("{a}\(number)"), version: .at(10), value: [1]))
         }
         copy.mergeEvictionHistory(from: source, partition)
-        #expect((0..<10).allSatisfy { copy.record(Key("{a}\($0)")) == nil })
-        #expect((10..<20).allSatisfy { copy.record(Key("{a}\($0)")) != nil })
+        #expect((0..<10).allSatisfy { copy.record(GrepvineKey("{a}\($0)")) == nil })
+        #expect((10..<20).allSatisfy { copy.record(GrepvineKey("{a}\($0)")) != nil })
         #expect(copy.digest(of: partition) == source.digest(of: partition))
         let late = Record(key: "{a}3", version: .at(9), value: [0])
         #expect(copy.merge(late) == .evicted(HybridTimestamp(rawValue: 10)))
@@ -244,7 +246,7 @@ struct EvictionTests {
         var hits = 0
         var version: UInt64 = 0
         for number in trace.keys {
-            let key = Key("key-\(number)")
+            let key = GrepvineKey("key-\(number)")
             if store.read(key) != nil {
                 hits += 1
             } else {

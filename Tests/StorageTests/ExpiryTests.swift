@@ -4,8 +4,8 @@ import Testing
 
 @Suite("Expiry")
 struct ExpiryTests {
-    private static func at(_ milliseconds: Int64) -> WallTime {
-        WallTime(milliseconds: milliseconds)
+    private static func at(_ milliseconds: Int64) -> GrepvineTime {
+        GrepvineTime(milliseconds: milliseconds)
     }
 
     /// Returns a store with 100 keys that expire at 1000 + number ms and 100 that never expire.
@@ -14,9 +14,10 @@ struct ExpiryTests {
         for number in 0..<100 {
             store.merge(
                 Record(
-                    key: Key("short-\(number)"), version: .at(1), expiry: at(Int64(1000 + number)),
+                    key: GrepvineKey("short-\(number)"), version: .at(1),
+                    expiry: at(Int64(1000 + number)),
                     value: Array(repeating: 1, count: 100)))
-            store.merge(Record(key: Key("long-\(number)"), version: .at(1), value: [1]))
+            store.merge(Record(key: GrepvineKey("long-\(number)"), version: .at(1), value: [1]))
         }
         return store
     }
@@ -28,10 +29,10 @@ struct ExpiryTests {
         let live = store.statistics.liveBytes
         store.store.expire(budget: .max, now: Self.at(1049))
         for number in 0..<100 {
-            let record = store.record(Key("short-\(number)"))
+            let record = store.record(GrepvineKey("short-\(number)"))
             #expect(record?.kind == (number < 50 ? .tombstone : .value))
             #expect(record?.version == .at(1))
-            #expect(store.record(Key("long-\(number)"))?.kind == .value)
+            #expect(store.record(GrepvineKey("long-\(number)"))?.kind == .value)
         }
         #expect(store.statistics.liveKeys == 150)
         #expect(store.statistics.tombstones == 50)
@@ -60,7 +61,7 @@ struct ExpiryTests {
         let store = TestStore()
         for number in 0..<100 {
             // All keys go into one partition, which spans several index pages.
-            let key = Key("{tag}\(number)")
+            let key = GrepvineKey("{tag}\(number)")
             store.merge(Record(key: key, version: .at(1), expiry: Self.at(Int64(1000 + number))))
         }
         #expect(store.store.expire(budget: .max, now: Self.at(1050)) == 100)
@@ -76,7 +77,7 @@ struct ExpiryTests {
     @Test("a value inserted behind the cursor of a running scan still expires")
     func arrival() {
         let store = TestStore()
-        let keys = (0..<100).map { Key("{tag}\($0)") }
+        let keys = (0..<100).map { GrepvineKey("{tag}\($0)") }
         for key in keys {
             store.merge(Record(key: key, version: .at(1), expiry: Self.at(5000)))
         }
@@ -111,7 +112,7 @@ struct ExpiryTests {
             for number in 0..<100 {
                 store.merge(
                     Record(
-                        key: Key("long-\(number)"), version: .at(version),
+                        key: GrepvineKey("long-\(number)"), version: .at(version),
                         value: Array(repeating: 1, count: Int(version % 3) * 8)))
             }
         }
@@ -123,8 +124,8 @@ struct ExpiryTests {
     func ancient() {
         let store = TestStore()
         for (key, time) in [("zero", Int64(0)), ("negative", -5), ("least", .min)] {
-            store.merge(Record(key: Key(key), version: .at(1), expiry: Self.at(time)))
-            #expect(store.record(Key(key))?.isExpired(at: Self.at(1)) == true)
+            store.merge(Record(key: GrepvineKey(key), version: .at(1), expiry: Self.at(time)))
+            #expect(store.record(GrepvineKey(key))?.isExpired(at: Self.at(1)) == true)
         }
     }
 }

@@ -27,8 +27,8 @@ struct FullStoreTests {
         func write(_ number: Int, length: Int? = nil, expires: Bool = true) -> Bool {
             clock += 1
             let record = Record(
-                key: Key("key-\(number)"), version: .at(clock),
-                expiry: expires ? WallTime(milliseconds: 1 << 40) : nil,
+                key: GrepvineKey("key-\(number)"), version: .at(clock),
+                expiry: expires ? GrepvineTime(milliseconds: 1 << 40) : nil,
                 value: length.map { Array(repeating: 1, count: $0) } ?? value)
             return test.merge(record) == .accepted
         }
@@ -37,14 +37,14 @@ struct FullStoreTests {
         @discardableResult
         func use(_ numbers: Range<Int>) -> Int {
             numbers.count { number in
-                if test.read(Key("key-\(number)"))?.value == value { return false }
+                if test.read(GrepvineKey("key-\(number)"))?.value == value { return false }
                 #expect(write(number))
                 return true
             }
         }
 
         func isCompressed(_ number: Int) -> Bool {
-            test.dictionaryID(of: Key("key-\(number)")) != nil
+            test.dictionaryID(of: GrepvineKey("key-\(number)")) != nil
         }
     }
 
@@ -78,12 +78,12 @@ struct FullStoreTests {
     func ghosts() {
         let store = TestStore()
         var queue = GhostQueue()
-        let hashes = (0..<5000).map { store.hash(Key("key-\($0)")) }
+        let hashes = (0..<5000).map { store.hash(GrepvineKey("key-\($0)")) }
         for hash in hashes { queue.insert(hash, fromMain: false, storedKeys: 1000) }
         #expect(hashes[3500...].allSatisfy(queue.contains))
         #expect(hashes[..<2900].count(where: queue.contains) < 90)
         for number in 0..<5000 {
-            _ = queue.readmit(store.hash(Key("new-\(number)")), storedKeys: 1000)
+            _ = queue.readmit(store.hash(GrepvineKey("new-\(number)")), storedKeys: 1000)
         }
         #expect(queue.smallQueueShare < 0.14)
         for hash in hashes[4990...] { _ = queue.readmit(hash, storedKeys: 1000) }
@@ -122,11 +122,12 @@ struct FullStoreTests {
     @Test("the copy of an incoming partition is compressed before anything is evicted")
     func transfer() {
         let cache = Cache(.whenScarce)
-        let owned = Partition.all.filter { $0 != Partition(of: Key("{in}")) }
+        let owned = Partition.all.filter { $0 != Partition(of: GrepvineKey("{in}")) }
         cache.test.store.configureEviction(owned: owned, deciding: owned, notifiesOwners: false)
         cache.use(0..<2000)
         for number in 0..<3000 {
-            let copy = Record(key: Key("{in}\(number)"), version: .at(1), value: cache.value)
+            let copy = Record(
+                key: GrepvineKey("{in}\(number)"), version: .at(1), value: cache.value)
             _ = cache.test.mergeCopy(copy)
         }
         #expect(cache.test.liveKeys == 5000)
@@ -186,7 +187,7 @@ struct FullStoreTests {
         let cache = Cache()
         cache.use(0..<2000)
         for _ in 0..<3 { cache.test.store.makeRoom(105_000) }
-        cache.test.store.evict(budget: 4 << 20, now: WallTime(milliseconds: 1))
+        cache.test.store.evict(budget: 4 << 20, now: GrepvineTime(milliseconds: 1))
         #expect((1890...1900).contains(cache.test.liveKeys))
     }
 }

@@ -39,7 +39,8 @@ struct GrowthTests {
         let test = TestStore()
         let known = [100, 5000, 6000, 100].enumerated().map { number, size in
             let value = [UInt8](repeating: 1, count: size)
-            test.merge(Record(key: Key("k"), version: .at(UInt64(number + 1)), value: value))
+            test.merge(
+                Record(key: GrepvineKey("k"), version: .at(UInt64(number + 1)), value: value))
             return test.store.hasLargeRecords
         }
         #expect(known == [false, true, true, false])

@@ -31,7 +31,7 @@ struct IndexTests {
         let store = TestStore(pageLines: 2, hashMask: distribution.hashMask)
         store.store.reserve(reserved)
         let count = 1500
-        let keys = (0..<count).map { Key("\(distribution.prefix)\($0)") }
+        let keys = (0..<count).map { GrepvineKey("\(distribution.prefix)\($0)") }
         for (number, key) in keys.enumerated() {
             #expect(store.record(key) == nil)
             #expect(store.merge(Record(key: key, version: .at(1), value: [1])) == .accepted)
@@ -61,7 +61,8 @@ struct IndexTests {
         let empty = store.statistics.indexBytes
         let count = 4000
         for number in 0..<count {
-            store.merge(Record(key: Key("\(distribution.prefix)\(number)"), version: .at(1)))
+            store.merge(
+                Record(key: GrepvineKey("\(distribution.prefix)\(number)"), version: .at(1)))
         }
         // Many partitions with few keys each leave pages half empty.
         let maxBytesPerKey = distribution.prefix.isEmpty ? 64 : 16
@@ -71,7 +72,7 @@ struct IndexTests {
     @Test("lookups are correct when records move or are removed after a prefetch")
     func stalePrefetch() {
         let store = TestStore()
-        let keys = (0..<100).map { Key("{one}\($0)") }
+        let keys = (0..<100).map { GrepvineKey("{one}\($0)") }
         func prefetchAll() {
             let batch = keys.map { RecordStore.Prefetch(store.hash($0), for: .write) }
             batch.withUnsafeBufferPointer { store.store.prefetch($0) }
@@ -102,7 +103,7 @@ struct IndexTests {
         arguments: [1, 7, 8, 9, 17, 25, 32, 33])
     func comparesWholeKeys(length: Int) {
         let key = [UInt8](repeating: 7, count: length)
-        Record(key: Key(key), version: .at(1)).encoded().withUnsafeBytes { bytes in
+        Record(key: GrepvineKey(key), version: .at(1)).encoded().withUnsafeBytes { bytes in
             let record = RecordView(start: bytes.baseAddress!)
             #expect(key.withUnsafeBytes { record.hasKey($0) })
             for offset in key.indices {
@@ -117,7 +118,7 @@ struct IndexTests {
     func prefetch() {
         let store = TestStore()
         for number in 0..<100 {
-            let key = Key("key-\(number)")
+            let key = GrepvineKey("key-\(number)")
             let hash = store.hash(key)
             let batch = [
                 RecordStore.Prefetch(hash, for: .write),

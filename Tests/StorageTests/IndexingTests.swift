@@ -17,7 +17,7 @@ struct IndexingTests {
     private static func record(_ number: Int, _ version: UInt64 = 1, _ length: Int = 200) -> Record
     {
         Record(
-            key: Key("key-\(number)"), version: .at(version),
+            key: GrepvineKey("key-\(number)"), version: .at(version),
             value: Array(repeating: 5, count: length))
     }
 
@@ -105,7 +105,7 @@ struct IndexingTests {
             #expect(store.attach(try Self.index(100, covering: job), to: job))
         }
         for number in stride(from: 0, to: 4000, by: 6) { store.merge(Self.record(number, 2)) }
-        let now = WallTime(milliseconds: 1)
+        let now = GrepvineTime(milliseconds: 1)
         let whileWriting = store.store.compact(budget: 1 << 20, now: now)
         for _ in 0..<300 { store.store.tickIndexing() }
         let afterPause = store.store.compact(budget: 1 << 20, now: now)

@@ -9,7 +9,7 @@ struct LimitTests {
 
     private static func record(_ number: Int, _ version: UInt64, _ length: Int = 200) -> Record {
         Record(
-            key: Key("key-\(number)"), version: .at(version),
+            key: GrepvineKey("key-\(number)"), version: .at(version),
             value: Array(repeating: 5, count: length))
     }
 
@@ -52,7 +52,7 @@ struct LimitTests {
         let store = TestStore(memoryLimit: Self.limit, pageLines: 32)
         let count = Self.fill(store)
         for number in 0..<count {
-            let key = Key("key-\(number)")
+            let key = GrepvineKey("key-\(number)")
             #expect(store.merge(.tombstone(key, .at(2))) == .accepted)
         }
         #expect(store.liveKeys == 0)

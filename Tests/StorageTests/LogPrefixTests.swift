@@ -11,7 +11,7 @@ struct LogPrefixTests {
         // Sendable: each test uses its own on one thread.
         var store = LogPrefixTests.store()
         var files: [UInt64: [UInt8]] = [:]
-        var states: [[Key: Version]] = [[:]]
+        var states: [[GrepvineKey: GrepvineVersion]] = [[:]]
         var random: SeededGenerator
         var checkpoint: (end: LogPosition, dead: [UInt64: DeadRecordBitmap])
 
@@ -34,19 +34,19 @@ struct LogPrefixTests {
         /// rarely written that compaction moves them.
         func write(_ count: Int) {
             for _ in 0..<count {
-                let version = Version(
+                let version = GrepvineVersion(
                     clock: HybridTimestamp(rawValue: UInt64(states.count)), origin: 1)
                 let size = [8, 8, 100, 600].randomElement(using: &random) ?? 0
                 let first = Int.random(
                     in: 0..<(Bool.random(using: &random) ? 3 : 40), using: &random)
                 let records = (first...first + Int.random(in: 0...2, using: &random)).map {
                     Record(
-                        key: Key("k\($0)"), version: version,
+                        key: GrepvineKey("k\($0)"), version: version,
                         value: Array(repeating: 7, count: size))
                 }
                 let outcome = store.merge(batch: records)
                 #expect(outcome == .accepted)
-                _ = store.compact(budget: 1 << 10, now: WallTime(milliseconds: 0))
+                _ = store.compact(budget: 1 << 10, now: GrepvineTime(milliseconds: 0))
                 store.drainUnpersisted { serial, _, bytes in files[serial, default: []] += bytes }
                 states.append(LogPrefixTests.contents(store))
             }
@@ -81,10 +81,10 @@ struct LogPrefixTests {
             configuration: StoreConfiguration(segmentSize: 4096, firstSegmentSize: 4096, seed: 5))
     }
 
-    private static func contents(_ store: borrowing RecordStore) -> [Key: Version] {
-        var versions: [Key: Version] = [:]
+    private static func contents(_ store: borrowing RecordStore) -> [GrepvineKey: GrepvineVersion] {
+        var versions: [GrepvineKey: GrepvineVersion] = [:]
         for number in 0..<42 {
-            versions[Key("k\(number)")] = store.find(Key("k\(number)"))?.version
+            versions[GrepvineKey("k\(number)")] = store.find(GrepvineKey("k\(number)"))?.version
         }
         return versions
     }

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Merging records into the store")
 struct MergeTests {
-    private static let versions: [Version] = [.at(1, 5), .at(2, 1), .at(2, 9), .at(7, 0)]
+    private static let versions: [GrepvineVersion] = [.at(1, 5), .at(2, 1), .at(2, 9), .at(7, 0)]
 
     @Test("only a higher version is accepted, for values and tombstones alike")
     func table() {
@@ -29,7 +29,7 @@ struct MergeTests {
     func orders() {
         let records = [
             Record(key: "k", version: .at(1), value: [1]), .tombstone("k", .at(2)),
-            Record(key: "k", version: .at(3), expiry: WallTime(milliseconds: 9), value: [3]),
+            Record(key: "k", version: .at(3), expiry: GrepvineTime(milliseconds: 9), value: [3]),
         ]
         for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
             let store = TestStore()
@@ -42,7 +42,7 @@ struct MergeTests {
     @Test("a conditional merge is rejected if the stored version is above the expected one")
     func conditional() {
         let store = TestStore()
-        let key: Key = "k"
+        let key: GrepvineKey = "k"
         // A missing key compares below every version.
         #expect(store.merge(Record(key: key, version: .at(5)), ifNotAbove: .zero) == .accepted)
         let next = Record(key: key, version: .at(9), value: [9])
@@ -55,7 +55,7 @@ struct MergeTests {
     @Test("a reused version with a different value is a conflict, and the first value stays (V2)")
     func reusedVersion() {
         let store = TestStore()
-        let time = WallTime(milliseconds: 9000)
+        let time = GrepvineTime(milliseconds: 9000)
         let first = Record(
             key: "k", version: .at(5), expiry: time, contentType: .text, value: [1, 2])
         store.merge(first)
@@ -79,8 +79,8 @@ struct MergeTests {
     @Test("every field round-trips, also when the record is merged in encoded form")
     func fields() throws {
         let record = Record(
-            key: Key((0...255).map(UInt8.init)), version: .at(77, 88),
-            expiry: WallTime(milliseconds: 1234), contentType: .json,
+            key: GrepvineKey((0...255).map(UInt8.init)), version: .at(77, 88),
+            expiry: GrepvineTime(milliseconds: 1234), contentType: .json,
             value: (0..<1000).map { UInt8($0 % 251) })
         let store = TestStore()
         store.merge(record)
@@ -103,7 +103,7 @@ struct MergeTests {
     @Test("a merge may take its key and value from the record that it replaces")
     func aliasing() {
         let store = TestStore(segmentSize: 4096)
-        let key: Key = "k"
+        let key: GrepvineKey = "k"
         let hash = store.hash(key)
         // A large value has a dedicated segment, which is freed when the record is replaced.
         for (index, length) in [100, 3000, 100, 5000, 100].enumerated() {
@@ -114,7 +114,7 @@ struct MergeTests {
                     guard let view = store.store.find(bytes, hash) else { return nil }
                     return store.store.merge(
                         key: view.key, hash: hash, version: .at(UInt64(index * 100 + step)),
-                        expiry: WallTime(milliseconds: 5), value: view.value)
+                        expiry: GrepvineTime(milliseconds: 5), value: view.value)
                 }
                 #expect(outcome == .accepted)
                 #expect(store.record(key)?.value == value)

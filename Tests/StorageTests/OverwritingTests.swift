@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Overwriting records in place")
 struct OverwritingTests {
-    private static let keys = (0..<300).map { Key("key-\($0)") }
+    private static let keys = (0..<300).map { GrepvineKey("key-\($0)") }
 
     private static func record(_ key: Int, _ version: UInt64, length: Int = 20) -> Record {
         Record(
@@ -55,14 +55,14 @@ struct OverwritingTests {
     @Test("the new value may overlap the bytes of the old one, even if they move")
     func overlapping() {
         let store = TestStore()
-        let key = Key("k")
+        let key = GrepvineKey("k")
         store.merge(Record(key: key, version: .at(1), value: Array(0..<40)))
         let hash = store.hash(key)
         key.bytes.withUnsafeBytes { bytes in
             guard let stored = store.store.find(bytes, hash) else { return }
             // The value shrinks by eight bytes and the expiry adds eight.
             _ = store.store.merge(
-                key: bytes, hash: hash, version: .at(2), expiry: WallTime(milliseconds: 7),
+                key: bytes, hash: hash, version: .at(2), expiry: GrepvineTime(milliseconds: 7),
                 value: UnsafeRawBufferPointer(rebasing: stored.value[..<32]))
         }
         #expect(store.record(key)?.value == Array(0..<32))

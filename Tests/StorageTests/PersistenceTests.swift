@@ -16,8 +16,8 @@ struct PersistenceTests {
     private static func put(
         _ number: Int, _ clock: Int, _ value: String?, in store: inout RecordStore
     ) -> MergeOutcome {
-        let key = Key(Array("key \(number)".utf8))
-        let version = Version(clock: HybridTimestamp(rawValue: UInt64(clock)), origin: 2)
+        let key = GrepvineKey(Array("key \(number)".utf8))
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: UInt64(clock)), origin: 2)
         let partition = Partition(of: key)
         return key.bytes.withUnsafeBytes { bytes in
             Array((value ?? "").utf8).withUnsafeBytes { value in
@@ -29,8 +29,8 @@ struct PersistenceTests {
     }
 
     /// Returns all records of `store` by key.
-    private static func contents(_ store: borrowing RecordStore) -> [Key: Record] {
-        var found: [Key: Record] = [:]
+    private static func contents(_ store: borrowing RecordStore) -> [GrepvineKey: Record] {
+        var found: [GrepvineKey: Record] = [:]
         _ = store.scan { record in
             found[record.record.key] = record.record
             return true
@@ -84,8 +84,8 @@ struct PersistenceTests {
     private static func batch(clock: UInt64, valueSize: Int) -> [Record] {
         (0..<4).map { number in
             Record(
-                key: Key(Array("key \(number)".utf8)),
-                version: Version(clock: HybridTimestamp(rawValue: clock), origin: 2),
+                key: GrepvineKey(Array("key \(number)".utf8)),
+                version: GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 2),
                 value: [UInt8](repeating: 7, count: valueSize))
         }
     }

@@ -6,12 +6,12 @@ import Testing
 
 @Suite("Purging records behind the purge horizon")
 struct PurgingTests {
-    private static let keys = (0..<1200).map { Key("{tag}key-\($0)") }
+    private static let keys = (0..<1200).map { GrepvineKey("{tag}key-\($0)") }
     private static let partition = Partition(of: keys[0])
 
     /// Returns the timestamp for a wall time in milliseconds.
     private static func at(_ milliseconds: Int64) -> HybridTimestamp {
-        HybridTimestamp(WallTime(milliseconds: milliseconds))
+        HybridTimestamp(GrepvineTime(milliseconds: milliseconds))
     }
 
     /// Returns a store in which key `number` has timestamp `number`. A quarter of the records are
@@ -19,13 +19,14 @@ struct PurgingTests {
     private static func store(pageLines: Int = 2) -> TestStore {
         let store = TestStore(seed: 5, pageLines: pageLines)
         for (number, key) in keys.enumerated() {
-            let version = Version(clock: at(Int64(number)), origin: 1)
+            let version = GrepvineVersion(clock: at(Int64(number)), origin: 1)
             store.merge(
                 number % 4 == 0
                     ? .tombstone(key, version)
                     : Record(
                         key: key, version: version,
-                        expiry: number % 4 == 1 ? WallTime(milliseconds: Int64(number) + 500) : nil,
+                        expiry: number % 4 == 1
+                            ? GrepvineTime(milliseconds: Int64(number) + 500) : nil,
                         value: Array("v\(number)".utf8)))
         }
         return store
@@ -59,7 +60,7 @@ struct PurgingTests {
         "an expired value is purged at the same time whether or not it is a tombstone (A3)")
     func expiredTombstones() {
         let (eager, lazy) = (Self.store(), Self.store())
-        while eager.store.expire(budget: 4096, now: WallTime(milliseconds: 9999)) > 0 {}
+        while eager.store.expire(budget: 4096, now: GrepvineTime(milliseconds: 9999)) > 0 {}
         #expect(eager.statistics.tombstones > lazy.statistics.tombstones)
         #expect(eager.digest(of: Self.partition) == lazy.digest(of: Self.partition))
         for milliseconds in stride(from: Int64(0), through: 2000, by: 100) {
@@ -102,7 +103,8 @@ struct PurgingTests {
         let store = Self.store(pageLines: 32)
         let full = store.statistics.indexBytes
         for (number, key) in Self.keys.enumerated() where number >= 20 {
-            store.merge(.tombstone(key, Version(clock: Self.at(2000 + Int64(number)), origin: 1)))
+            store.merge(
+                .tombstone(key, GrepvineVersion(clock: Self.at(2000 + Int64(number)), origin: 1)))
         }
         #expect(store.statistics.indexBytes == full)
         let cursor = store.store.scan(in: Self.partition, limit: 100) { _ in true }
@@ -111,9 +113,9 @@ struct PurgingTests {
         let left = Self.keys.filter { store.record($0) != nil }
         #expect(left == [2, 3, 6, 7, 10, 11, 14, 15, 18, 19].map { Self.keys[$0] })
         // A scan that began before the purge sees each remaining key at most once.
-        var seen: [Key] = []
+        var seen: [GrepvineKey] = []
         _ = store.store.scan(from: cursor ?? 0, in: Self.partition) { record in
-            seen.append(Key(Array(record.key)))
+            seen.append(GrepvineKey(Array(record.key)))
             return true
         }
         #expect(Set(seen).count == seen.count && Set(seen).isSubset(of: left))
@@ -126,11 +128,12 @@ struct PurgingTests {
         let store = TestStore(seed: 5)
         for round in 0..<60 {
             for (number, key) in Self.keys.enumerated() {
-                let version = Version(clock: Self.at(Int64(round * 2000 + number)), origin: 1)
+                let version = GrepvineVersion(
+                    clock: Self.at(Int64(round * 2000 + number)), origin: 1)
                 store.merge(.tombstone(key, version))
             }
             _ = store.purge(Self.partition, behind: Self.at(Int64(round * 2000 + 1999)))
-            _ = store.store.compact(budget: 1 << 20, now: WallTime(milliseconds: 0))
+            _ = store.store.compact(budget: 1 << 20, now: GrepvineTime(milliseconds: 0))
         }
         #expect(store.statistics.tombstones == 0 && store.liveKeys == 0)
         #expect(store.statistics.allocatedBytes < 1 << 20)

@@ -13,9 +13,12 @@ struct RoomTests {
         return [candidates.bytes, candidates.expiringBytes].map { ($0 + 5000) / 10_000 }
     }
 
-    private func put(_ key: Key, _ type: ContentType, expires: Bool, _ version: Version = .at(1)) {
+    private func put(
+        _ key: GrepvineKey, _ type: GrepvineContentType, expires: Bool,
+        _ version: GrepvineVersion = .at(1)
+    ) {
         let record = Record(
-            key: key, version: version, expiry: expires ? WallTime(milliseconds: 5000) : nil,
+            key: key, version: version, expiry: expires ? GrepvineTime(milliseconds: 5000) : nil,
             contentType: type, value: Array(repeating: 7, count: 10_000))
         #expect(test.merge(record) == .accepted)
     }
@@ -58,7 +61,7 @@ struct RoomTests {
     func tombstones() {
         put("a", .bytes, expires: true)
         test.merge(.tombstone("b", .at(1)))
-        test.store.expire(budget: 100, now: WallTime(milliseconds: 6000))
+        test.store.expire(budget: 100, now: GrepvineTime(milliseconds: 6000))
         let candidates = test.store.counters.candidates
         #expect(candidates.bytes == 40 && candidates.expiringBytes == 0)
     }
@@ -67,7 +70,7 @@ struct RoomTests {
     func compression() {
         test.store.setEvictionPolicy(evicts: false)
         test.store.configuration.compression = .always
-        for number in 0..<8 { put(Key("\(number)"), .bytes, expires: true) }
+        for number in 0..<8 { put(GrepvineKey("\(number)"), .bytes, expires: true) }
         for _ in 0..<8 { test.store.tickCompression() }
         while let job = test.store.nextCompressionJob() { test.store.apply(job.run()) }
         let counted = test.store.counters.candidates.expiringBytes

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Snapshots")
 struct SnapshotTests {
-    private static let keys = (0..<200).map { Key("key-\($0)") }
+    private static let keys = (0..<200).map { GrepvineKey("key-\($0)") }
 
     private static func record(_ key: Int, _ version: UInt64) -> Record {
         let value = "\(key)/\(version)"
@@ -56,7 +56,8 @@ struct SnapshotTests {
         let store = TestStore(segmentSize: 4096)
         // Small records fill each segment until no further record fits.
         for number in 0..<500 {
-            store.merge(Record(key: Key("\(1000 + number)"), version: .at(1), value: [1, 2, 3]))
+            store.merge(
+                Record(key: GrepvineKey("\(1000 + number)"), version: .at(1), value: [1, 2, 3]))
         }
         var sum = 0
         for segment in store.snapshot() {

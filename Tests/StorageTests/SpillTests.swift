@@ -33,14 +33,16 @@ struct SpillTests {
         return store
     }
 
-    private static func key(_ number: Int) -> Key { Key(Array("key \(number)".utf8)) }
+    private static func key(_ number: Int) -> GrepvineKey {
+        GrepvineKey(Array("key \(number)".utf8))
+    }
 
     private static func value(_ number: Int, _ clock: Int) -> [UInt8] {
         Array("\(number) at \(clock) ".utf8) + Array(repeating: UInt8(number & 0x7f), count: 900)
     }
 
     private static func put(
-        _ number: Int, _ clock: Int, _ value: [UInt8], expiry: WallTime? = nil,
+        _ number: Int, _ clock: Int, _ value: [UInt8], expiry: GrepvineTime? = nil,
         in store: inout RecordStore
     ) -> MergeOutcome {
         let key = key(number)
@@ -49,7 +51,8 @@ struct SpillTests {
             value.withUnsafeBytes { value in
                 store.merge(
                     key: bytes, hash: store.hash(of: bytes, partition: partition),
-                    version: Version(clock: HybridTimestamp(rawValue: UInt64(clock)), origin: 2),
+                    version: GrepvineVersion(
+                        clock: HybridTimestamp(rawValue: UInt64(clock)), origin: 2),
                     kind: value.isEmpty ? .tombstone : .value, expiry: expiry, value: value)
             }
         }
@@ -126,7 +129,7 @@ struct SpillTests {
         }
         store.setEvictionMode(.evicting)
         let before = store.statistics
-        store.compact(budget: .max, now: WallTime(milliseconds: 0))
+        store.compact(budget: .max, now: GrepvineTime(milliseconds: 0))
         let after = store.statistics
         #expect(before.coldBytes > 0 && after.coldBytes == 0)
         #expect(after.liveKeys == count)
@@ -141,7 +144,8 @@ struct SpillTests {
             let number = Int.random(in: 0..<3000, using: &generator)
             let isDelete = clock.isMultiple(of: 9)
             let value = isDelete ? [] : Self.value(number, clock)
-            let expiry = clock.isMultiple(of: 5) && !isDelete ? WallTime(milliseconds: 1000) : nil
+            let expiry =
+                clock.isMultiple(of: 5) && !isDelete ? GrepvineTime(milliseconds: 1000) : nil
             let outcome = Self.put(number, clock, value, expiry: expiry, in: &cold)
             #expect(outcome == .accepted)
             _ = Self.put(number, clock, value, expiry: expiry, in: &inMemory)
@@ -153,7 +157,7 @@ struct SpillTests {
                 #expect(found == expected || found?.expiry != nil)
             }
             if clock.isMultiple(of: 10_000) {
-                let now = WallTime(milliseconds: 2000)
+                let now = GrepvineTime(milliseconds: 2000)
                 while cold.compact(budget: 1 << 20, now: now) > 0 {}
                 cold.expire(budget: .max, now: now)
                 inMemory.expire(budget: .max, now: now)
@@ -173,7 +177,7 @@ struct SpillTests {
     func meeting() {
         // Segments are 256 KiB, too large for either task to finish in one call.
         var store = Self.store(FakeSegmentLog(), limit: 16 << 20)
-        let now = WallTime(milliseconds: 0)
+        let now = GrepvineTime(milliseconds: 0)
         var meetings = 0
         // The segment that the compactor has started on.
         var compacting = 0
@@ -210,7 +214,7 @@ struct SpillTests {
         while Self.put(number, 1, [1], in: &store) == .accepted { number += 1 }
         #expect(number > 5_000)
         let copied = store.statistics.copiedBytes
-        for _ in 0..<50 { _ = store.evict(budget: 1 << 20, now: WallTime(milliseconds: 0)) }
+        for _ in 0..<50 { _ = store.evict(budget: 1 << 20, now: GrepvineTime(milliseconds: 0)) }
         #expect(store.statistics.copiedBytes - copied < 2 << 20)
     }
 
@@ -251,7 +255,7 @@ struct SpillTests {
         for number in 40..<count where number % 4 != 0 {
             _ = Self.put(number, 2, [], in: &store)
         }
-        while store.compact(budget: 1 << 20, now: WallTime(milliseconds: 0)) > 0 {}
+        while store.compact(budget: 1 << 20, now: GrepvineTime(milliseconds: 0)) > 0 {}
         for number in 0..<count where number % 4 == 0 || number < 40 {
             let found = Self.get(number, in: &store)?.value
             #expect(found == (corrupted.contains(number) ? nil : Self.value(number, 1)))
@@ -268,7 +272,7 @@ struct SpillTests {
         while Self.put(number, 1, Self.value(number, 1), in: &store) == .accepted { number += 1 }
         #expect(number > 500 && store.statistics.allocatedBytes <= Self.limit + 32 << 10)
         log.canSpill = true
-        for _ in 0..<100 { store.evict(budget: 1 << 20, now: WallTime(milliseconds: 0)) }
+        for _ in 0..<100 { store.evict(budget: 1 << 20, now: GrepvineTime(milliseconds: 0)) }
         #expect(Self.put(number, 1, Self.value(number, 1), in: &store) == .accepted)
     }
 }

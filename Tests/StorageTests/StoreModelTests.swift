@@ -6,7 +6,7 @@ import Testing
 
 /// A reference model of a store: a dictionary with the highest version of each key.
 private struct Model {
-    var records: [Key: Record] = [:]
+    var records: [GrepvineKey: Record] = [:]
 
     mutating func merge(_ record: Record) -> MergeOutcome {
         if let stored = records[record.key]?.version {
@@ -18,7 +18,7 @@ private struct Model {
     }
 
     /// Replaces an expired value by the equivalent tombstone. Readers cannot tell them apart.
-    static func normalized(_ record: Record, _ now: WallTime) -> Record {
+    static func normalized(_ record: Record, _ now: GrepvineTime) -> Record {
         guard record.kind == .value, record.isExpired(at: now) else { return record }
         var tombstone = record
         tombstone.kind = .tombstone
@@ -26,7 +26,7 @@ private struct Model {
         return tombstone
     }
 
-    func normalized(_ now: WallTime) -> [Record] {
+    func normalized(_ now: GrepvineTime) -> [Record] {
         records.values.map { Self.normalized($0, now) }.byKey
     }
 
@@ -48,13 +48,13 @@ struct StoreModelTests {
         var generator = SeededGenerator(seed: seed)
         // Odd seeds use a common hash tag, so that all keys share a partition. Every third seed
         // uses colliding hashes, so that pages overflow.
-        let keys = (0..<400).map { Key(seed % 2 == 1 ? "{tag}\($0)" : "key-\($0)") }
+        let keys = (0..<400).map { GrepvineKey(seed % 2 == 1 ? "{tag}\($0)" : "key-\($0)") }
         let store = TestStore(
             seed: seed, hashMask: seed % 3 == 0 ? ~0xffff_ffff_fff0 : .max,
             compression: seed > 6 ? .always : .off)
         var job: CompressionJob?
         var model = Model()
-        var now = WallTime(milliseconds: 1000)
+        var now = GrepvineTime(milliseconds: 1000)
         var pinned: (snapshots: [SegmentSnapshot], records: [Record]) = ([], [])
         for step in 0..<3000 {
             now = now + .milliseconds(1)
@@ -97,13 +97,13 @@ struct StoreModelTests {
     }
 
     private static func record(
-        _ keys: [Key], _ step: Int, _ now: WallTime, _ generator: inout SeededGenerator
+        _ keys: [GrepvineKey], _ step: Int, _ now: GrepvineTime, _ generator: inout SeededGenerator
     ) -> Record {
         let key = keys.randomElement(using: &generator) ?? "none"
         // The clock is often below the stored one and sometimes equal. Each step has its own
         // origin, so that a version identifies one value.
         let clock = UInt64.random(in: 0..<UInt64(step / 4 + 2), using: &generator)
-        let version = Version.at(clock, UInt64(step))
+        let version = GrepvineVersion.at(clock, UInt64(step))
         switch UInt64.random(in: 0..<10, using: &generator) {
         case 0, 1: return .tombstone(key, version)
         case 2, 3:
@@ -123,7 +123,7 @@ struct StoreModelTests {
     }
 
     private static func compare(
-        _ store: TestStore, _ model: Model, _ now: WallTime
+        _ store: TestStore, _ model: Model, _ now: GrepvineTime
     ) {
         let found = store.scanned()
         #expect(found.map { Model.normalized($0, now) }.byKey == model.normalized(now))

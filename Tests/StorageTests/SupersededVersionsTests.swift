@@ -5,8 +5,8 @@ import Testing
 
 @Suite("History of overwritten versions")
 struct SupersededVersionsTests {
-    private static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: clock), origin: 3)
+    private static func version(_ clock: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 3)
     }
 
     private static func write(_ clock: UInt64, to store: inout RecordStore) {
@@ -23,8 +23,8 @@ struct SupersededVersionsTests {
 
     @Test(
         "a deleted chunk is no evidence that its root was stored (C1)",
-        arguments: [ContentType.chunk, .chunkByName])
-    func deletedChunk(type: ContentType) {
+        arguments: [GrepvineContentType.chunk, .chunkByName])
+    func deletedChunk(type: GrepvineContentType) {
         var store = RecordStore(configuration: StoreConfiguration(seed: 5))
         store.enableVersionHistory(after: HybridTimestamp(rawValue: 10))
         let key = InternalKey.chunk(Array("a.0".utf8), of: "k")

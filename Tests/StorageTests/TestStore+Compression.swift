@@ -20,7 +20,7 @@ extension TestStore {
     var compression: CompressionStatistics { statistics.compression }
     var dictionaryFiles: [UInt64] { store.dictionaries.files }
 
-    func dictionaryID(of key: Key) -> UInt32? {
+    func dictionaryID(of key: GrepvineKey) -> UInt32? {
         guard let record = store.find(key), record.isCompressed else { return nil }
         return record.dictionaryID
     }
@@ -49,7 +49,7 @@ extension TestStore {
 
     /// Checks that the store has exactly these records, and that its counters agree with them.
     func expectContents(_ records: [Record], sourceLocation: SourceLocation = #_sourceLocation) {
-        let wrong: [Key] = records.filter { record($0.key) != $0 }.map(\.key)
+        let wrong: [GrepvineKey] = records.filter { record($0.key) != $0 }.map(\.key)
         #expect(wrong.isEmpty, sourceLocation: sourceLocation)
         let isSnapshotEqual = snapshot().records.byKey == records.byKey
         #expect(isSnapshotEqual, sourceLocation: sourceLocation)
@@ -71,7 +71,7 @@ extension TestStore {
 }
 
 extension Record {
-    static let documentPartition = Partition(of: Key("{doc}"))
+    static let documentPartition = Partition(of: GrepvineKey("{doc}"))
 
     /// Returns values of about 1,000 bytes that shrink only with a dictionary for their topic.
     static func documents(_ numbers: Range<Int>, topic: UInt64 = 1, clock: UInt64 = 1) -> [Record] {
@@ -79,7 +79,7 @@ extension Record {
         let text = (0..<980).map { _ in UInt8.random(in: 97...122, using: &generator) }
         return numbers.map { number in
             Record(
-                key: Key("{doc}\(number)"), version: .at(clock),
+                key: GrepvineKey("{doc}\(number)"), version: .at(clock),
                 value: Array("\(number) at \(clock) ".utf8) + text)
         }
     }

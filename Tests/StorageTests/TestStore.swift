@@ -24,16 +24,16 @@ final class TestStore {
     func snapshot() -> [SegmentSnapshot] { store.snapshot() }
     func digest(of partition: Partition) -> PartitionDigest { store.digest(of: partition) }
 
-    func hash(_ key: Key) -> KeyHash {
+    func hash(_ key: GrepvineKey) -> KeyHash {
         key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
     }
 
-    func record(_ key: Key) -> Record? {
+    func record(_ key: GrepvineKey) -> Record? {
         key.bytes.withUnsafeBytes { original(store.find($0, hash(key))) }
     }
 
     /// Reads a record as a client does, which marks it as recently used.
-    func read(_ key: Key) -> Record? {
+    func read(_ key: GrepvineKey) -> Record? {
         key.bytes.withUnsafeBytes { original(store.read($0, hash(key))) }
     }
 
@@ -42,22 +42,22 @@ final class TestStore {
         return store.original(of: stored)?.record
     }
 
-    func evictRecord(of key: Key, upTo version: Version) -> Bool {
+    func evictRecord(of key: GrepvineKey, upTo version: GrepvineVersion) -> Bool {
         let hash = hash(key)
         return key.bytes.withUnsafeBytes { store.evictRecord(of: $0, hash, upTo: version) }
     }
 
-    func evictionLimit(of key: Key) -> HybridTimestamp? {
+    func evictionLimit(of key: GrepvineKey) -> HybridTimestamp? {
         key.bytes.withUnsafeBytes { store.evictionLimit(of: $0, Partition(of: key)) }
     }
 
     /// Removes and returns the evicted keys of which the other owners must be notified.
-    func takeEvictionNotices() -> [Key] {
-        var keys: [Key] = []
+    func takeEvictionNotices() -> [GrepvineKey] {
+        var keys: [GrepvineKey] = []
         store.takeEvictionNotices().withUnsafeBytes { bytes in
             var rest = bytes
             while let (key, _, _, size) = PeerEvictionNotice.first(of: rest) {
-                keys.append(Key(Array(key)))
+                keys.append(GrepvineKey(Array(key)))
                 rest = UnsafeRawBufferPointer(rebasing: rest[size...])
             }
         }
@@ -88,7 +88,7 @@ final class TestStore {
     }
 
     @discardableResult
-    func merge(_ record: Record, ifNotAbove expected: Version? = nil) -> MergeOutcome {
+    func merge(_ record: Record, ifNotAbove expected: GrepvineVersion? = nil) -> MergeOutcome {
         let hash = hash(record.key)
         return record.key.bytes.withUnsafeBytes { key in
             record.value.withUnsafeBytes { value in
@@ -100,7 +100,7 @@ final class TestStore {
         }
     }
 
-    func remove(_ key: Key, ifVersion version: Version) -> Bool {
+    func remove(_ key: GrepvineKey, ifVersion version: GrepvineVersion) -> Bool {
         let hash = hash(key)
         return key.bytes.withUnsafeBytes { store.remove($0, hash, ifVersion: version) }
     }
@@ -160,9 +160,9 @@ extension [SegmentSnapshot] {
     }
 }
 
-extension Version {
-    static func at(_ clock: UInt64, _ origin: UInt64 = 1) -> Version {
-        Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
+extension GrepvineVersion {
+    static func at(_ clock: UInt64, _ origin: UInt64 = 1) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 }
 

@@ -13,14 +13,15 @@ struct TombstoneTests {
 
     private static func record(_ number: Int, _ length: Int = 200) -> Record {
         Record(
-            key: Key("key-\(number)"), version: .at(1), value: Array(repeating: 5, count: length))
+            key: GrepvineKey("key-\(number)"), version: .at(1),
+            value: Array(repeating: 5, count: length))
     }
 
     /// Deletes nonexistent keys until `isEnough` returns true, and returns their number.
     private static func delete(_ store: TestStore, until isEnough: (TestStore) -> Bool) -> Int {
         var number = 0
         while !isEnough(store), number < 100_000 {
-            store.merge(.tombstone(Key("gone-\(number)"), .at(2)))
+            store.merge(.tombstone(GrepvineKey("gone-\(number)"), .at(2)))
             number += 1
         }
         return number
@@ -35,9 +36,9 @@ struct TombstoneTests {
         store.merge(.tombstone("a", .at(2)))
         store.merge(
             Record(
-                key: "b", version: .at(3), expiry: WallTime(milliseconds: 5), value: [1, 2, 3]))
+                key: "b", version: .at(3), expiry: GrepvineTime(milliseconds: 5), value: [1, 2, 3]))
         #expect(store.statistics.tombstoneBytes == 32)
-        _ = store.store.expire(budget: 100, now: WallTime(milliseconds: 6))
+        _ = store.store.expire(budget: 100, now: GrepvineTime(milliseconds: 6))
         #expect(store.statistics.tombstones == 2 && store.statistics.tombstoneBytes == 72)
         store.merge(Record(key: "a", version: .at(4)))
         #expect(store.statistics.tombstoneBytes == 40)
@@ -98,7 +99,7 @@ struct TombstoneTests {
         let cost = store.statistics.bytesPerKey
         #expect(cost > 200 && cost < 400)
         for number in 1..<1000 {
-            store.merge(.tombstone(Key("key-\(number)"), .at(2)))
+            store.merge(.tombstone(GrepvineKey("key-\(number)"), .at(2)))
         }
         #expect(store.statistics.bytesPerKey <= cost)
         for partition in Partition.all {

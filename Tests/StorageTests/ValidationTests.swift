@@ -8,7 +8,7 @@ struct ValidationTests {
     static let records = [
         Record(key: "k", version: .at(1)),
         Record(
-            key: "{tag}key", version: .at(.max, .max), expiry: WallTime(milliseconds: .max),
+            key: "{tag}key", version: .at(.max, .max), expiry: GrepvineTime(milliseconds: .max),
             contentType: .json, value: Array("{\"a\": 1}".utf8)),
         Record.tombstone("gone", .at(0x1234_5678_9abc, 77)),
         Record(key: "line", version: .at(9), value: Array("one\ntwo\n\0\n".utf8)),

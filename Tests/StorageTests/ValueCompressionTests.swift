@@ -10,7 +10,7 @@ struct ValueCompressionTests {
     func transparent() {
         let test = TestStore.compressing()
         var records = Record.documents(0..<200)
-        records[1].expiry = WallTime(milliseconds: 5000)
+        records[1].expiry = GrepvineTime(milliseconds: 5000)
         records[2].value = [1, 2, 3]
         records[3].value = Array(repeating: 7, count: 100_000)
         test.write(records)
@@ -48,7 +48,7 @@ struct ValueCompressionTests {
             test.write(records.prefix(1))
         case .compaction:
             test.compressAll()
-            test.store.compact(budget: .max, now: WallTime(milliseconds: 0))
+            test.store.compact(budget: .max, now: GrepvineTime(milliseconds: 0))
             let serials: [UInt64] = test.snapshot().map(\.serial)
             #expect(!serials.contains(result.job.segment.serial))
         case .flush:
@@ -128,7 +128,8 @@ struct ValueCompressionTests {
     func randomValues() {
         var generator = SeededGenerator(seed: 1)
         let records: [Record] = (0..<500).map {
-            Record(key: Key("k\($0)"), version: .at(1), value: []).addingNoise(2000, &generator)
+            Record(key: GrepvineKey("k\($0)"), version: .at(1), value: []).addingNoise(
+                2000, &generator)
         }
         let test = TestStore.compressing(limit: 1 << 20)
         let plain = TestStore.compressing(.off, limit: 1 << 20)
@@ -215,7 +216,7 @@ struct ValueCompressionTests {
         let test = TestStore.compressing()
         test.write(Record.documents(0..<100))
         test.compressAll()
-        let found = test.store.find(Key("{doc}0"))
+        let found = test.store.find(GrepvineKey("{doc}0"))
         let stored = try #require(found)
         let bytes = UnsafeRawBufferPointer(start: stored.start, count: stored.size)
         let validity: [Bool] = withExtendedLifetime(test) {

@@ -44,7 +44,7 @@ struct JSONStringEscaperTests {
             ["[]", "[[0,0]]", "[[9,10],[99,100],[999,1000]]"]))
     func ranges(_ matches: [Range<Int>], _ expected: String) {
         let text = [UInt8](repeating: 97, count: 1000)
-        let line = DocumentHit.Line(
+        let line = GrepHit.Line(
             number: 1, offset: 0, text: text, isMatch: true, matches: matches)
         var buffer = IOBuffer()
         HitLineCodec.encode([line]).withUnsafeBytes { block in

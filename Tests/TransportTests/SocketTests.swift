@@ -5,7 +5,7 @@ import Testing
 
 /// A connected pair of loopback sockets and a poller that watches both.
 final class Loopback {
-    static let hasIPv6 = (try? Listener(Address(host: "::1", port: 0))) != nil
+    static let hasIPv6 = (try? Listener(GrepvineAddress(host: "::1", port: 0))) != nil
     static let hosts = hasIPv6 ? ["127.0.0.1", "::1"] : ["127.0.0.1"]
 
     let poller: Poller
@@ -14,7 +14,7 @@ final class Loopback {
 
     init(host: String = "127.0.0.1", inputLimit: Int = 1 << 20) throws {
         let poller = try Poller()
-        let listener = try Listener(Address(host: host, port: 0))
+        let listener = try Listener(GrepvineAddress(host: host, port: 0))
         let client = try Connection(to: listener.local, inputLimit: inputLimit)
         try poller.add(listener.descriptor, token: 0, interest: .read)
         try poller.add(client.descriptor, token: 1, interest: .write)
@@ -154,7 +154,7 @@ final class Loopback {
 
     @Test("binding a port in use fails with the address and the reason")
     func addressInUse() throws {
-        let first = try Listener(Address(host: "127.0.0.1", port: 0))
+        let first = try Listener(GrepvineAddress(host: "127.0.0.1", port: 0))
         let error = #expect(throws: SocketError.self) { try Listener(first.local.address) }
         #expect(error?.isAddressInUse == true)
         let text = error.map { "\($0)" } ?? ""
@@ -163,7 +163,7 @@ final class Loopback {
 
     @Test("a refused connection is a typed error that names the peer")
     func refused() throws {
-        let address = try #require(SocketAddress(Address(host: "127.0.0.1", port: 1)))
+        let address = try #require(SocketAddress(GrepvineAddress(host: "127.0.0.1", port: 1)))
         let error = #expect(throws: SocketError.self) {
             let connection = try Connection(to: address)
             let poller = try Poller()
@@ -193,18 +193,18 @@ final class Loopback {
         "numeric addresses round-trip through the socket address form",
         arguments: ["127.0.0.1:80", "[::1]:65535", "10.1.2.3:1", "[2001:db8::7]:9"])
     func numeric(_ text: String) throws {
-        let address = try #require(Address(text))
+        let address = try #require(GrepvineAddress(text))
         #expect(try #require(SocketAddress(address)).address == address)
     }
 
     @Test("localhost resolves to loopback, and an unknown host fails with its name")
     func names() throws {
-        let local = Address(host: "localhost", port: 7)
+        let local = GrepvineAddress(host: "localhost", port: 7)
         #expect(SocketAddress(local) == nil)
         let found = try Resolver.resolve(local)
         #expect(found.contains { ["127.0.0.1", "::1"].contains($0.address.host) && $0.port == 7 })
         let error = #expect(throws: SocketError.self) {
-            try Resolver.resolve(Address(host: "no such host", port: 1))
+            try Resolver.resolve(GrepvineAddress(host: "no such host", port: 1))
         }
         #expect(error?.operation == .resolve && "\(error!)".contains("no such host"))
     }

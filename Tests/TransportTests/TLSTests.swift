@@ -14,8 +14,8 @@ final class TLSTests {
 
     deinit { directory.remove() }
 
-    private func files(_ stem: String?) -> TLSConfiguration {
-        TLSConfiguration(
+    private func files(_ stem: String?) -> GrepvineTLSConfiguration {
+        GrepvineTLSConfiguration(
             caFile: directory.path + "/ca.pem",
             certificateFile: stem.map { "\(directory.path)/\($0).pem" },
             keyFile: stem.map { "\(directory.path)/\($0)-key.pem" })

@@ -4,10 +4,10 @@ import GrepvineTransport
 /// The requests of a batch that go to one owner, sent with a sliding window. The window halves when
 /// the client or a node is overloaded, and grows with each reply.
 struct BatchWindow<Output: Sendable>: Sendable {
-    typealias Item = (key: Key, request: TypedRequest<Output>)
-    typealias Outcome = (key: Key, result: Result<Output, Failure>)
+    typealias Item = (key: GrepvineKey, request: TypedRequest<Output>)
+    typealias Outcome = (key: GrepvineKey, result: Result<Output, GrepvineFailure>)
 
-    private let client: Client
+    private let client: GrepvineClient
     private let timeout: Duration
     /// Whether each success restarts the timeout, so that the size of a batch cannot make it fail.
     private let restartsTimeout: Bool
@@ -24,7 +24,7 @@ struct BatchWindow<Output: Sendable>: Sendable {
     private var inFlight: ArraySlice<(item: Item, call: PendingCall)> = []
     private var bytesInFlight = 0
     /// The last rejection of each request that waits to be sent again.
-    private var rejections: [Key: Failure] = [:]
+    private var rejections: [GrepvineKey: GrepvineFailure] = [:]
     private var outcomes: [Outcome] = []
 
     /// - Parameters:
@@ -33,7 +33,7 @@ struct BatchWindow<Output: Sendable>: Sendable {
     ///     last success.
     ///   - stopsAtFailure: Whether `run` throws the first failure instead of returning it.
     init(
-        _ items: [Item], oneOf count: Int, _ client: Client, timeout: Duration?,
+        _ items: [Item], oneOf count: Int, _ client: GrepvineClient, timeout: Duration?,
         from start: Instant,
         stopsAtFailure: Bool, overloadTimeout: Duration?
     ) {
@@ -72,7 +72,7 @@ struct BatchWindow<Output: Sendable>: Sendable {
             maySend ? (unsent.removeFirst(), nil) : inFlight.removeFirst() as (Item, PendingCall)
         do {
             if let call { try await receive(item, call) } else { try await send(item) }
-        } catch let failure as Failure {
+        } catch let failure as GrepvineFailure {
             guard failure.code == .overloaded, failure.isDefinite, remainingTime > .zero,
                 SystemClock.instant() - succeededAt < overloadTimeout
             else {
@@ -93,7 +93,8 @@ struct BatchWindow<Output: Sendable>: Sendable {
         let remaining = remainingTime
         guard remaining > .zero else {
             throw rejections[item.key]
-                ?? Failure(.timedOut, "the batch timed out after \(timeout); nothing was sent")
+                ?? GrepvineFailure(
+                    .timedOut, "the batch timed out after \(timeout); nothing was sent")
         }
         let call = try await client.submitOnceStarted(
             item.request.request, to: .owner(Partition(of: item.key)), remaining)
@@ -119,7 +120,7 @@ struct BatchWindow<Output: Sendable>: Sendable {
     }
 }
 
-extension Client {
+extension GrepvineClient {
     /// The limit on the calls that one batch has in flight. It leaves capacity for other calls.
     fileprivate var maxCallsPerBatch: Int { max(1, configuration.maxInFlight / 4) }
 

@@ -8,7 +8,7 @@ public struct GrepvineBatchResult: Hashable, Sendable {
     /// been applied.
     public private(set) var failures: [GrepvineKey: GrepvineFailure] = [:]
 
-    init(_ outcomes: [(key: Key, result: Result<WriteReceipt, Failure>)]) {
+    init(_ outcomes: [(key: GrepvineKey, result: Result<GrepvineWriteReceipt, GrepvineFailure>)]) {
         for (key, result) in outcomes {
             switch result {
             case .success(let receipt): receipts[key] = receipt
@@ -32,7 +32,7 @@ public struct GrepvineBatchResult: Hashable, Sendable {
     public func throwIfFailed() throws(GrepvineFailure) {
         guard let (key, failure) = failures.min(by: { $0.key < $1.key }) else { return }
         let isUnchanged = receipts.isEmpty && failures.values.allSatisfy(\.isDefinite)
-        throw Failure(
+        throw GrepvineFailure(
             failure.code,
             cause: "\(failures.count) of \(failures.count + receipts.count) keys failed, first"
                 + " \(key): \(failure.cause)",
@@ -41,9 +41,10 @@ public struct GrepvineBatchResult: Hashable, Sendable {
 
     /// Returns the result without the first `count` bytes of each key.
     func droppingKeyPrefix(_ count: Int) -> GrepvineBatchResult {
-        let outcomes: [(Key, Result<WriteReceipt, Failure>)] =
+        let outcomes: [(GrepvineKey, Result<GrepvineWriteReceipt, GrepvineFailure>)] =
             receipts.map { ($0, .success($1)) } + failures.map { ($0, .failure($1)) }
-        return GrepvineBatchResult(outcomes.map { (Key(Array($0.bytes.dropFirst(count))), $1) })
+        return GrepvineBatchResult(
+            outcomes.map { (GrepvineKey(Array($0.bytes.dropFirst(count))), $1) })
     }
 }
 

@@ -1,7 +1,7 @@
 public import GrepvineDistCore
 
 /// Reads and writes of many keys. A batch is not atomic: each key succeeds or fails by itself.
-extension Client {
+extension GrepvineClient {
     /// Reads several keys concurrently. The result is not a snapshot.
     ///
     /// A batch uses at most a quarter of `maxInFlight`, and waits for capacity until the timeout.
@@ -25,11 +25,12 @@ extension Client {
     /// - Parameter onFailure: Receives the keys that cannot be read. Without it, the first failure
     ///   is thrown.
     func entries(
-        of keys: [Key], _ timeout: Duration?, onFailure: ((Key, Failure) throws -> Void)? = nil,
-        options: (Key) -> (consistency: Consistency?, atLeast: Version?)
-    ) async throws -> [Key: Entry] {
-        var entries: [Key: Entry] = [:]
-        var requests: [BatchWindow<Entry?>.Item] = []
+        of keys: [GrepvineKey], _ timeout: Duration?,
+        onFailure: ((GrepvineKey, GrepvineFailure) throws -> Void)? = nil,
+        options: (GrepvineKey) -> (consistency: GrepvineConsistency?, atLeast: GrepvineVersion?)
+    ) async throws -> [GrepvineKey: GrepvineEntry] {
+        var entries: [GrepvineKey: GrepvineEntry] = [:]
+        var requests: [BatchWindow<GrepvineEntry?>.Item] = []
         for key in Set(keys) {
             let (consistency, atLeast) = options(key)
             if let cached = try cachedEntry(of: key, consistency, atLeast: atLeast) {
@@ -114,7 +115,7 @@ extension Client {
     }
 
     private func write(
-        _ requests: [BatchWindow<WriteReceipt>.Item], _ timeout: Duration?,
+        _ requests: [BatchWindow<GrepvineWriteReceipt>.Item], _ timeout: Duration?,
         as name: ObservedOperation.Name
     ) async throws -> GrepvineBatchResult {
         try await observe(name, batchSize: requests.count) {

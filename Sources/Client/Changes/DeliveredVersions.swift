@@ -7,7 +7,7 @@ import GrepvineDistCore
 /// full, the older one is discarded.
 struct DeliveredVersions {
     private struct State {
-        var version: Version
+        var version: GrepvineVersion
         /// Whether the key was gone. An expiry has the version of the value that it follows.
         var isGone: Bool
         var stream: Int
@@ -16,8 +16,8 @@ struct DeliveredVersions {
     static let maxKeysPerGeneration = 16_384
     static let maxKeyBytesPerGeneration = 2 << 20
 
-    private var newer: [Key: State] = [:]
-    private var older: [Key: State] = [:]
+    private var newer: [GrepvineKey: State] = [:]
+    private var older: [GrepvineKey: State] = [:]
     private var keyBytes = 0
     /// The number of the current stream.
     private var stream = 0
@@ -27,7 +27,7 @@ struct DeliveredVersions {
     mutating func beginStream() { stream += 1 }
 
     /// Records a state. Returns false if an earlier stream delivered it or a later one.
-    mutating func insert(_ key: Key, _ version: Version, isGone: Bool) -> Bool {
+    mutating func insert(_ key: GrepvineKey, _ version: GrepvineVersion, isGone: Bool) -> Bool {
         if let known = newer[key] ?? older[key], known.stream != stream {
             let isLater =
                 version == known.version ? isGone && !known.isGone : version > known.version

@@ -10,7 +10,7 @@ struct FeedFailover {
 
     private let retryFor: Duration
     /// The nodes that have failed since the reader last had a healthy stream.
-    private(set) var avoided: [Address] = []
+    private(set) var avoided: [GrepvineAddress] = []
     /// The number of failures since the feed last made progress.
     private(set) var failures = 0
     private var hasOpened = false
@@ -36,7 +36,7 @@ struct FeedFailover {
     }
 
     /// Returns whether to leave `node` because it keeps reporting missing partitions.
-    mutating func leaves(_ node: Address, at now: Instant) -> Bool {
+    mutating func leaves(_ node: GrepvineAddress, at now: Instant) -> Bool {
         guard let missingSince, now - missingSince >= missingTimeout.current else { return false }
         _ = missingTimeout.next()
         avoided.append(node)
@@ -45,7 +45,9 @@ struct FeedFailover {
 
     /// Records a failure and returns whether to try again. `node` is nil if no node received the
     /// request.
-    mutating func retries(after failure: Failure, from node: Address?, at now: Instant) -> Bool {
+    mutating func retries(
+        after failure: GrepvineFailure, from node: GrepvineAddress?, at now: Instant
+    ) -> Bool {
         // If this client was shut down, the next attempt fails with `notRunning`.
         guard failure.isRetryable || [.unknownStream, .cancelled].contains(failure.code) else {
             return false

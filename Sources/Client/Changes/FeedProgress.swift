@@ -27,8 +27,8 @@ struct FeedProgress {
     private var phase: Phase
     private var cursor: String?
     private var delivered = DeliveredVersions()
-    private var lastFlush = Version.zero
-    private var settledBefore: WallTime?
+    private var lastFlush = GrepvineVersion.zero
+    private var settledBefore: GrepvineTime?
     /// The hashes of the keys and versions that the listing has delivered, up to the limit.
     private var listed: Set<Int> = []
     /// Whether a new stream can continue without repeating the listing's keys.
@@ -54,7 +54,7 @@ struct FeedProgress {
 
     /// Removes the events that must not be delivered from a batch, and advances past it. Returns
     /// false if the stream must be replaced by a new one.
-    mutating func advance(past batch: inout ChangeBatch, at time: WallTime?) -> Bool {
+    mutating func advance(past batch: inout ChangeBatch, at time: GrepvineTime?) -> Bool {
         if phase == .anchoring {
             if let anchor = batch.cursor {
                 (phase, cursor) = (.listing, anchor)
@@ -91,7 +91,9 @@ struct FeedProgress {
         }
     }
 
-    private mutating func admit(_ key: Key, _ version: Version, isGone: Bool) -> Bool {
+    private mutating func admit(_ key: GrepvineKey, _ version: GrepvineVersion, isGone: Bool)
+        -> Bool
+    {
         if phase == .listing {
             let hash = GrepQuery.KeyVersion(key, version).hashValue
             guard !listed.contains(hash) else { return false }

@@ -7,17 +7,17 @@ package final class FeedReader {
     /// The time for which a node may hold a request for the next batch.
     private static let pollInterval = Duration.seconds(1)
 
-    private let client: Client
+    private let client: GrepvineClient
     private var query: ChangeQuery
     private var progress: FeedProgress
     private var failover: FeedFailover
     /// The stream number on the node and the token of its connection, while a stream is open.
     private var stream: (number: UInt64, connection: UInt64)?
     /// The node that received the latest request to open a stream; nil if none did.
-    private var node: Address?
+    private var node: GrepvineAddress?
 
     /// - Parameter retryFor: How long to try other nodes after a stream has failed.
-    package init(_ client: Client, _ query: ChangeQuery, retryFor: Duration) {
+    package init(_ client: GrepvineClient, _ query: ChangeQuery, retryFor: Duration) {
         (self.client, self.query) = (client, query)
         // A batch can exceed its size by one value, and must still fit a frame.
         self.query.maxBatchBytes = min(query.maxBatchBytes, client.configuration.maxFrame / 32)
@@ -38,7 +38,7 @@ package final class FeedReader {
             try Task.checkCancellation()
             do {
                 if let batch = try await fetch(maxUpdates) { return batch }
-            } catch let failure as Failure {
+            } catch let failure as GrepvineFailure {
                 try await recover(from: failure)
                 if failover.reportsOutage(at: SystemClock.instant()) {
                     return ChangeBatch(
@@ -55,7 +55,7 @@ package final class FeedReader {
         if isFirst { query.maxBatchEvents = min(query.maxBatchEvents, maxUpdates) }
         let reply = if let stream { try await poll(stream) } else { try await open() }
         guard case .changes(var batch) = try reply.response() else {
-            throw Failure.unexpectedResponse
+            throw GrepvineFailure.unexpectedResponse
         }
         stream = (batch.stream, reply.connection)
         let now = SystemClock.instant()
@@ -110,14 +110,14 @@ package final class FeedReader {
     }
 
     /// Closes the failed stream and waits before the next attempt, or throws if there is none.
-    private func recover(from failure: Failure) async throws {
+    private func recover(from failure: GrepvineFailure) async throws {
         let wasOpen = stream != nil
         close()
         guard failover.retries(after: failure, from: node, at: SystemClock.instant()) else {
             throw failure
         }
         guard progress.canResume else {
-            throw Failure(
+            throw GrepvineFailure(
                 failure.code,
                 "the feed was interrupted after more than \(FeedProgress.maxListedKeys) existing"
                     + " keys, and must be started again: \(failure.message)")
@@ -155,8 +155,8 @@ extension ChangeBatch {
 extension ChangeQuery {
     /// Throws if a node could not decode the query, or if its grep has a property that applies only
     /// to a search that ends.
-    fileprivate func check() throws(Failure) {
-        try Key.checkPrefix(grep?.keyPrefix ?? prefix)
+    fileprivate func check() throws(GrepvineFailure) {
+        try GrepvineKey.checkPrefix(grep?.keyPrefix ?? prefix)
         guard let grep else { return }
         try grep.checkLimits()
         let properties = [
@@ -165,6 +165,6 @@ extension ChangeQuery {
             ("atLeast", !grep.atLeast.isEmpty),
         ]
         guard let (name, _) = properties.first(where: \.1) else { return }
-        throw Failure(.badRequest, "the query of a followed grep must not set \(name)")
+        throw GrepvineFailure(.badRequest, "the query of a followed grep must not set \(name)")
     }
 }

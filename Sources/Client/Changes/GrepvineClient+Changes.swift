@@ -1,6 +1,6 @@
 public import GrepvineDistCore
 
-extension Client {
+extension GrepvineClient {
     /// Streams the changes to the keys that begin with a prefix.
     ///
     /// Nothing is sent until iteration starts. With `.now`, every write that begins after the first
@@ -91,7 +91,7 @@ extension GrepvineNamespace {
     public func value(of change: GrepvineChange) throws(GrepvineFailure) -> Value? {
         guard change.kind == .set else { return nil }
         guard let bytes = change.value else {
-            throw Failure(.badValue, "the change of \(change.key) has no value")
+            throw GrepvineFailure(.badValue, "the change of \(change.key) has no value")
         }
         return try client.decodeJSON(bytes, of: change.key, as: Value.self)
     }

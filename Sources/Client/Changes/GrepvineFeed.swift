@@ -38,7 +38,7 @@ public struct GrepvineFeed<Update: Hashable & Sendable>: AsyncSequence, Sendable
     /// An update, a notice or a checkpoint.
     public typealias Element = GrepvineFeedEvent<Update>
 
-    let client: Client
+    let client: GrepvineClient
     let query: ChangeQuery
     let retryFor: Duration
     /// Returns the update of a change or hit, or nil if the event is of the other kind.

@@ -17,7 +17,7 @@ public struct GrepvineHash: Sendable {
     public func contents() async throws -> [String: String] {
         let pairs = try await key.read("HGETALL").pairs { try $0.requiredText() }
         return try Dictionary(pairs) { _, _ in
-            throw Failure(.badValue, "two fields are equal as strings, but not as bytes")
+            throw GrepvineFailure(.badValue, "two fields are equal as strings, but not as bytes")
         }
     }
 
@@ -55,7 +55,7 @@ public struct GrepvineSet: Sendable {
     /// Returns all members, in no particular order (`SMEMBERS`).
     public func members() async throws -> [String] {
         guard let members = try await key.read("SMEMBERS").elements else {
-            throw Failure.unexpectedResponse
+            throw GrepvineFailure.unexpectedResponse
         }
         return try members.map { try $0.requiredText() }
     }
@@ -93,7 +93,8 @@ public struct GrepvineSortedSet: Sendable {
     {
         guard !positions.isEmpty else { return [] }
         guard positions.lowerBound >= 0 else {
-            throw Failure(.badRequest, "the positions \(positions) are negative; nothing was sent")
+            throw GrepvineFailure(
+                .badRequest, "the positions \(positions) are negative; nothing was sent")
         }
         let range = ["\(positions.lowerBound)", "\(positions.upperBound - 1)", "WITHSCORES"]
         return try await key.read("ZRANGE", range + (descending ? ["REV"] : []))
@@ -123,7 +124,7 @@ public struct GrepvineSortedSet: Sendable {
 }
 
 /// Views of collections. Creating one sends nothing.
-extension Client {
+extension GrepvineClient {
     /// Returns a view of the hash at a key.
     public func hash(at key: some GrepvineKeyConvertible) -> GrepvineHash {
         GrepvineHash(key: CollectionKey(client: self, key: key.grepvineKey))
@@ -141,8 +142,8 @@ extension Client {
 }
 
 private struct CollectionKey: Sendable {
-    let client: Client
-    let key: Key
+    let client: GrepvineClient
+    let key: GrepvineKey
 
     func run(_ name: String, _ arguments: [String], isReadOnly: Bool) async throws -> GrepvineReply
     {
@@ -164,25 +165,25 @@ private struct CollectionKey: Sendable {
 }
 
 extension GrepvineReply {
-    func count() throws(Failure) -> Int {
+    func count() throws(GrepvineFailure) -> Int {
         guard let integer else { throw .unexpectedResponse.indefinite }
         return Int(integer)
     }
 
-    fileprivate func score() throws(Failure) -> Double {
+    fileprivate func score() throws(GrepvineFailure) -> Double {
         guard let double else { throw .unexpectedResponse.indefinite }
         return double
     }
 
-    fileprivate func requiredText() throws(Failure) -> String {
-        guard let text else { throw Failure(.badValue, "an element is not valid UTF-8") }
+    fileprivate func requiredText() throws(GrepvineFailure) -> String {
+        guard let text else { throw GrepvineFailure(.badValue, "an element is not valid UTF-8") }
         return text
     }
 
     /// Splits an array of alternating names and values.
     fileprivate func pairs<Value>(_ value: (Self) throws -> Value) throws -> [(String, Value)] {
         guard let elements, elements.count.isMultiple(of: 2) else {
-            throw Failure.unexpectedResponse
+            throw GrepvineFailure.unexpectedResponse
         }
         return try stride(from: 0, to: elements.count, by: 2).map {
             (try elements[$0].requiredText(), try value(elements[$0 + 1]))

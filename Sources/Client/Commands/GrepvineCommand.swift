@@ -16,9 +16,11 @@ public struct GrepvineCommand: Hashable, Sendable, ExpressibleByArrayLiteral {
     public init(arrayLiteral arguments: any GrepvineValueConvertible...) { self.init(arguments) }
 
     /// The argument that is the first key in nearly all commands. Any node can serve the others.
-    fileprivate var routingKey: Key? {
+    fileprivate var routingKey: GrepvineKey? {
         let name = String(decoding: arguments.first?.prefix(4) ?? [], as: UTF8.self)
-        return arguments.dropFirst(name.lowercasedKeyword == "eval" ? 3 : 1).first.map { Key($0) }
+        return arguments.dropFirst(name.lowercasedKeyword == "eval" ? 3 : 1).first.map {
+            GrepvineKey($0)
+        }
     }
 }
 
@@ -62,13 +64,13 @@ public enum GrepvineReply: Hashable, Sendable {
             case .bytes(let bytes): .string(bytes)
             case .array, .map, .pairs, .streams, .set: .array(reply.elements.map(Self.init))
             case .byProtocol(let resp2, _): Self(resp2)
-            case .error(let text, let code): .failure(Failure(reply: text, code))
+            case .error(let text, let code): .failure(GrepvineFailure(reply: text, code))
             }
     }
 }
 
 /// Redis commands and transactions.
-extension Client {
+extension GrepvineClient {
     /// Runs a Redis command or a script at an owner of its first key.
     ///
     ///     let length = try await client.execute(["RPUSH", "jobs", "resize:7"]).integer
@@ -107,7 +109,7 @@ extension Client {
         guard !commands.isEmpty else { return [] }
         return try await observe(.execute, batchSize: commands.count) {
             let replies = try await run(commands, isTransaction: true, timeout: timeout).elements
-            guard let replies else { throw Failure.unexpectedResponse.indefinite }
+            guard let replies else { throw GrepvineFailure.unexpectedResponse.indefinite }
             return replies
         }
     }

@@ -17,11 +17,11 @@ public struct GrepvineMessage: Hashable, Sendable {
 /// or may have missed a message from another node, or `overloaded` if 32 MiB of messages have
 /// waited for the reader. It also ends when it is released, or when its iteration is cancelled.
 public final class GrepvineSubscription: AsyncSequence, Sendable {
-    private let client: Client
+    private let client: GrepvineClient
     private let stream: UInt32
     private let connection: UInt64
 
-    fileprivate init(_ client: Client, _ request: SubscriptionRequest) async throws {
+    fileprivate init(_ client: GrepvineClient, _ request: SubscriptionRequest) async throws {
         let reply = try await client.reply(
             to: .subscription(request), from: .anyNode(first: nil), timeout: nil)
         guard case .atomic(.integer(let number), _) = try reply.response(),
@@ -81,7 +81,7 @@ public final class GrepvineSubscription: AsyncSequence, Sendable {
 }
 
 /// Pub/Sub, which Swift and Redis clients share.
-extension Client {
+extension GrepvineClient {
     /// Sends a message to the current subscribers of a channel, like Redis's `PUBLISH`.
     ///
     /// - Parameters:

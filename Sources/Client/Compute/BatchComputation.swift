@@ -1,6 +1,6 @@
 public import GrepvineDistCore
 
-extension Client {
+extension GrepvineClient {
     /// Returns the values of many keys decoded from JSON, and computes those that are missing in
     /// one call of a closure.
     ///
@@ -25,7 +25,7 @@ extension Client {
         expiration: GrepvineExpiration = .never, tags: [String] = [],
         _ compute: (_ missing: [GrepvineKey]) async throws -> [GrepvineKey: Value]
     ) async throws -> [GrepvineKey: Value] {
-        var seen: Set<Key> = []
+        var seen: Set<GrepvineKey> = []
         let keys = keys.map(\.grepvineKey).filter { seen.insert($0).inserted }
         let policy = ComputePolicy<Value>(json: self).with(expiration, .zero, nil, tagSet(tags))
         return try await observe(.getOrComputeMany, batchSize: keys.count) {
@@ -37,22 +37,26 @@ extension Client {
 /// The steps of `getOrCompute` for many keys. They are those of a `Computation` without its lease.
 private struct BatchComputation<Value: Sendable>: Sendable {
     /// The version that each key must still have for its result to be stored.
-    typealias Versions = [Key: Version]
+    typealias Versions = [GrepvineKey: GrepvineVersion]
 
-    let client: Client
+    let client: GrepvineClient
     let policy: ComputePolicy<Value>
 
-    func values(of keys: [Key], _ compute: ([Key]) async throws -> [Key: Value]) async throws
-        -> [Key: Value]
+    func values(
+        of keys: [GrepvineKey], _ compute: ([GrepvineKey]) async throws -> [GrepvineKey: Value]
+    ) async throws
+        -> [GrepvineKey: Value]
     {
-        var (failed, tags): (Set<Key>, TagSet) = ([], policy.tags)
+        var (failed, tags): (Set<GrepvineKey>, TagSet) = ([], policy.tags)
         let entries = try await client.entries(of: keys + tags.keys(toCheck: keys), nil) {
             try tolerate($1)
             failed.insert($0)
         } options: { _ in
             (nil, nil)
         }
-        var (values, replaced, absent): ([Key: Value], Versions, [Key]) = ([:], [:], [])
+        var (values, replaced, absent): ([GrepvineKey: Value], Versions, [GrepvineKey]) = (
+            [:], [:], []
+        )
         for key in keys where !failed.contains(key) {
             guard let entry = entries[key] else {
                 absent.append(key)
@@ -69,11 +73,11 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         client.instruments?.increment(.computeMisses, by: missing.count)
         guard !missing.isEmpty else { return values }
 
-        var generations: [Version] = []
+        var generations: [GrepvineVersion] = []
         do {
             if let problem = policy.problem { throw problem }
             if failed.count < missing.count { generations = try await client.generations(of: tags) }
-        } catch let failure as Failure {
+        } catch let failure as GrepvineFailure {
             try tolerate(failure)
             (replaced, absent) = ([:], [])
         }
@@ -89,7 +93,7 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         return values.merging(results) { $1 }
     }
 
-    private func tolerate(_ failure: Failure) throws(Failure) {
+    private func tolerate(_ failure: GrepvineFailure) throws(GrepvineFailure) {
         guard client.computes(despite: failure) else { throw failure }
     }
 
@@ -105,7 +109,9 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         return fences
     }
 
-    private func store(_ results: [(Key, Value)], over versions: Versions, _ generations: [Version])
+    private func store(
+        _ results: [(GrepvineKey, Value)], over versions: Versions, _ generations: [GrepvineVersion]
+    )
         async throws
     {
         let stored = try await send(
@@ -128,19 +134,22 @@ private struct BatchComputation<Value: Sendable>: Sendable {
     }
 
     /// Sends one step for each key, and returns the versions of those with an accepted reply.
-    private func send(_ steps: [(Key, ComputeCommand)], accepting replies: [CommandReply] = [.ok])
+    private func send(
+        _ steps: [(GrepvineKey, ComputeCommand)], accepting replies: [CommandReply] = [.ok]
+    )
         async throws -> Versions
     {
         let items = steps.map {
             (key: $0, request: TypedRequest.outcome(of: AtomicCommand($1), on: $0))
         }
-        var (versions, failure): (Versions, Failure?) = ([:], nil)
+        var (versions, failure): (Versions, GrepvineFailure?) = ([:], nil)
         // A full cluster will not have room soon.
         let results = try await client.send(
             items, timeout: nil, overloadTimeout: .milliseconds(100))
         for (key, result) in results {
             switch result {
-            case .success((.error(let text, let code), _)): failure = Failure(reply: text, code)
+            case .success((.error(let text, let code), _)):
+                failure = GrepvineFailure(reply: text, code)
             case .success(let (reply, version)):
                 if replies.contains(reply) { versions[key] = version }
             case .failure(let error):

@@ -8,15 +8,15 @@ struct Computation<Value: Sendable>: Sendable {
 
     /// The state of the key at a time no earlier than `sentAt`.
     struct KeyState {
-        var version: Version
+        var version: GrepvineVersion
         var hasValue: Bool
         /// The value's remaining time to live; nil without an expiry.
         var ttl: Duration?
         var sentAt: Instant
     }
 
-    let client: Client
-    let key: Key
+    let client: GrepvineClient
+    let key: GrepvineKey
     let policy: ComputePolicy<Value>
     /// The time after which `compute` is cancelled.
     let timeLimit: Duration
@@ -25,9 +25,9 @@ struct Computation<Value: Sendable>: Sendable {
     /// Whether the lease record may name `holder`.
     private(set) var mayHoldLease = false
     /// The fence of the "not found" result that the lease record held at the last attempt.
-    var notFoundFence: Version?
+    var notFoundFence: GrepvineVersion?
     /// The generations of the tags from before `compute` started.
-    var generations: [Version] = []
+    var generations: [GrepvineVersion] = []
 
     /// The bounds of the interval at which a client that waits for the lease polls.
     private static var pollIntervals: ClosedRange<Duration> {
@@ -41,7 +41,7 @@ struct Computation<Value: Sendable>: Sendable {
         let outcome: Outcome
         do {
             outcome = try await poll(detach)
-        } catch let failure as Failure where client.computes(despite: failure) {
+        } catch let failure as GrepvineFailure where client.computes(despite: failure) {
             outcome = Outcome(CacheFailure(cause: failure))
         } catch {
             outcome = Outcome(error)
@@ -51,7 +51,7 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     /// Runs `compute` without a lease, and stores nothing.
-    func runUncached(after failure: Failure) async -> Outcome {
+    func runUncached(after failure: GrepvineFailure) async -> Outcome {
         client.instruments?.increment(.uncachedComputations)
         client.log("computed-without-cache", failure)
         // While the cluster accepts deletes, later callers may need a later result.
@@ -82,8 +82,8 @@ struct Computation<Value: Sendable>: Sendable {
         return (work, result)
     }
 
-    private var timeLimitFailure: Failure {
-        Failure(.timedOut, "computing \(key) took longer than \(timeLimit)")
+    private var timeLimitFailure: GrepvineFailure {
+        GrepvineFailure(.timedOut, "computing \(key) took longer than \(timeLimit)")
     }
 
     /// Replaces a stale value, unless another client is doing so. If the value stays stale, pauses
@@ -130,7 +130,7 @@ struct Computation<Value: Sendable>: Sendable {
             do {
                 if let outcome = try await attempt(detach) { return outcome }
                 failingSince = nil
-            } catch let failure as Failure where failure.isTransient {
+            } catch let failure as GrepvineFailure where failure.isTransient {
                 let since = failingSince ?? SystemClock.instant()
                 if SystemClock.instant() - since >= client.configuration.timeout { throw failure }
                 failingSince = since
@@ -168,11 +168,11 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     /// Returns the key's version, and its value unless that is unreadable or invalidated.
-    private func read() async throws -> (outcome: Outcome?, version: Version?) {
+    private func read() async throws -> (outcome: Outcome?, version: GrepvineVersion?) {
         let (sentAt, keys) = (SystemClock.instant(), [key] + policy.tags.keys(toCheck: [key]))
         let entries = try await client.get(keys, consistency: .quorum)
         guard let entry = entries[key] else { return (nil, nil) }
-        guard !entry.contentType.isCollection else { throw Failure.collection(at: key) }
+        guard !entry.contentType.isCollection else { throw GrepvineFailure.collection(at: key) }
         guard policy.tags.isCurrent(entry.version, of: key, in: entries),
             let value = policy.value(of: entry)
         else { return (nil, entry.version) }
@@ -180,7 +180,7 @@ struct Computation<Value: Sendable>: Sendable {
     }
 }
 
-extension Failure {
+extension GrepvineFailure {
     /// Whether a computation repeats the request. It waits for no full or unreachable cluster.
     var isTransient: Bool { isRetryable && code != .overloaded && code != .unreachable }
 }
@@ -278,7 +278,8 @@ extension Computation {
                     try await client.set(
                         policy.tags.stampKey(of: key),
                         policy.tags.stamp(of: step.version, generations),
-                        expiration: notFoundTTL.map(Expiration.after) ?? policy.stampExpiration,
+                        expiration: notFoundTTL.map(GrepvineExpiration.after)
+                            ?? policy.stampExpiration,
                         consistency: .quorum)
                 }
                 if let notFoundTTL {
@@ -286,7 +287,8 @@ extension Computation {
                 }
                 return Outcome(value, validAt: checkedAt)
             } catch {
-                guard (error as? Failure)?.isTransient == true, attempt < Self.maxStoreAttempts
+                guard (error as? GrepvineFailure)?.isTransient == true,
+                    attempt < Self.maxStoreAttempts
                 else {
                     client.log("computed-value-not-stored", error)
                     break
@@ -319,7 +321,7 @@ extension Computation {
         let step = try await send(.acquire(holder: holder, ttl: leaseTTL, replacing: notFoundFence))
         (mayHoldLease, notFoundFence) = (step.reply == .ok, nil)
         if case .bytes(let text) = step.reply {
-            notFoundFence = Version(String(decoding: text, as: UTF8.self))
+            notFoundFence = GrepvineVersion(String(decoding: text, as: UTF8.self))
         }
         return mayHoldLease ? step.sentAt : nil
     }
@@ -345,7 +347,7 @@ extension Computation {
     /// abandon a request that the release could overtake.
     func send(_ command: ComputeCommand, timeout: Duration? = nil, failsFast: Bool = true)
         async throws
-        -> (reply: CommandReply, version: Version, sentAt: Instant)
+        -> (reply: CommandReply, version: GrepvineVersion, sentAt: Instant)
     {
         let request = TypedRequest.outcome(of: AtomicCommand(command), on: key)
         let sentAt = SystemClock.instant()
@@ -356,7 +358,9 @@ extension Computation {
         }.value
         if let time = reply.time { client.flights.clockOffset = time - SystemClock.wall() }
         let outcome = try request.output(in: try reply.response())
-        if case .error(let text, let code) = outcome.reply { throw Failure(reply: text, code) }
+        if case .error(let text, let code) = outcome.reply {
+            throw GrepvineFailure(reply: text, code)
+        }
         return (outcome.reply, outcome.version, sentAt)
     }
 }

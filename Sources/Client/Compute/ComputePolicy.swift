@@ -2,17 +2,18 @@ import GrepvineDistCore
 
 /// The arguments of a `getOrCompute` call that say how its value is read and stored.
 struct ComputePolicy<Value: Sendable>: Sendable {
-    private let contentType: ContentType
+    private let contentType: GrepvineContentType
     private let decode: @Sendable ([UInt8]) -> Value?
-    private let encode: @Sendable (Value) throws(Failure) -> [UInt8]
-    var expiration = Expiration.never
+    private let encode: @Sendable (Value) throws(GrepvineFailure) -> [UInt8]
+    var expiration = GrepvineExpiration.never
     var staleWindow = Duration.zero
     /// Nil if the computation always returns a value.
     var notFoundTTL: Duration?
     var tags = TagSet([], prefix: "")
 
     func with(
-        _ expiration: Expiration, _ staleWindow: Duration, _ notFoundTTL: Duration?, _ tags: TagSet
+        _ expiration: GrepvineExpiration, _ staleWindow: Duration, _ notFoundTTL: Duration?,
+        _ tags: TagSet
     ) -> Self {
         var policy = self
         (policy.expiration, policy.staleWindow) = (expiration, staleWindow.clamped)
@@ -22,31 +23,33 @@ struct ComputePolicy<Value: Sendable>: Sendable {
     }
 
     /// The reason why no result can be stored with these arguments, if there is one.
-    var problem: Failure? {
-        if expiration == .keep { return Failure(.badRequest, "a computed value has no expiry") }
+    var problem: GrepvineFailure? {
+        if expiration == .keep {
+            return GrepvineFailure(.badRequest, "a computed value has no expiry")
+        }
         if case .after(let ttl) = expiration, ttl <= .zero {
-            return Failure(.badRequest, "the time to live must be positive")
+            return GrepvineFailure(.badRequest, "the time to live must be positive")
         }
         guard staleWindow < .zero || notFoundTTL.map({ $0 <= .zero }) == true else { return nil }
-        return Failure(.badRequest, "staleWhileRevalidate and notFoundTTL must be positive")
+        return GrepvineFailure(.badRequest, "staleWhileRevalidate and notFoundTTL must be positive")
     }
 
     /// Returns the value of an entry; nil if it is of another type.
-    func value(of entry: Entry) -> Value? {
+    func value(of entry: GrepvineEntry) -> Value? {
         entry.contentType.isCollection ? nil : decode(entry.value)
     }
 
-    func stored(_ value: Value) throws(Failure) -> ComputeCommand.Value {
+    func stored(_ value: Value) throws(GrepvineFailure) -> ComputeCommand.Value {
         ComputeCommand.Value(try encode(value), contentType, storedExpiration)
     }
 
     /// Deleting a value leaves its stamp, which is of no use after its tags have expired.
-    var stampExpiration: Expiration {
+    var stampExpiration: GrepvineExpiration {
         storedExpiration == .never ? .after(TagSet.lifetime) : storedExpiration
     }
 
     /// The expiry of the stored value, which includes the time for which it is served stale.
-    private var storedExpiration: Expiration {
+    private var storedExpiration: GrepvineExpiration {
         switch expiration {
         case .never, .keep: .never
         case .after(let ttl): .after(max(.milliseconds(1), ttl.clamped + staleWindow))
@@ -60,23 +63,23 @@ extension ComputePolicy where Value == [UInt8] {
 }
 
 extension ComputePolicy where Value: Codable {
-    init(json client: Client) {
+    init(json client: GrepvineClient) {
         self.init(
             contentType: .json,
             decode: { try? client.decodeJSON($0, of: "", as: Value.self) },
-            encode: { (value) throws(Failure) in try client.encodeJSON(value) })
+            encode: { (value) throws(GrepvineFailure) in try client.encodeJSON(value) })
     }
 }
 
 /// The failure of a request that a computation can do without, as opposed to its closure's errors.
 struct CacheFailure: Error {
-    let cause: Failure
+    let cause: GrepvineFailure
 }
 
-extension Client {
+extension GrepvineClient {
     /// Whether `getOrCompute` runs its closure without the cluster after this failure.
-    func computes(despite failure: Failure) -> Bool {
-        let refusals: [Failure.Code] = [
+    func computes(despite failure: GrepvineFailure) -> Bool {
+        let refusals: [GrepvineFailure.Code] = [
             .permissionDenied, .unauthenticated, .unauthorized, .tlsFailed,
         ]
         return !refusals.contains(failure.code)
@@ -85,7 +88,7 @@ extension Client {
 
     /// Logs an error that no caller receives. Its text is left out, because it may contain a key.
     func log(_ name: String, _ error: any Error) {
-        let cause = (error as? CacheFailure)?.cause ?? error as? Failure
+        let cause = (error as? CacheFailure)?.cause ?? error as? GrepvineFailure
         instruments?.log(.warning, name, ["error": cause?.code.rawValue ?? "\(type(of: error))"])
     }
 }

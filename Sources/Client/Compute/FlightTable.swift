@@ -18,7 +18,7 @@ final class FlightTable: @unchecked Sendable {
             case uncached(acceptsNotFound: Bool)
         }
 
-        let key: Key
+        let key: GrepvineKey
         let tags: TagSet
         let kind: Kind
         /// The type of the flight's value.
@@ -77,7 +77,7 @@ final class FlightTable: @unchecked Sendable {
     private var flights: [UInt64: Flight] = [:]
     /// The flights that new callers may join.
     private var open: [ID: UInt64] = [:]
-    private var refreshes: [Key: Task<Void, Never>] = [:]
+    private var refreshes: [GrepvineKey: Task<Void, Never>] = [:]
     private var lastNumber: UInt64 = 0
     private var isShutDown = false
     private var offset = Duration.zero
@@ -98,7 +98,8 @@ final class FlightTable: @unchecked Sendable {
     /// Joins the open flight or starts one, and returns its result. The caller joins a second
     /// flight at most, because that one begins after the caller's arrival.
     func result<Value: Sendable>(
-        _ kind: ID.Kind, of key: Key, _ tags: TagSet, as type: Value.Type, until deadline: Instant,
+        _ kind: ID.Kind, of key: GrepvineKey, _ tags: TagSet, as type: Value.Type,
+        until deadline: Instant,
         _ work: @escaping Work
     ) async throws -> Value? {
         let id = ID(key: key, tags: tags, kind: kind, type: ObjectIdentifier(type))
@@ -110,14 +111,14 @@ final class FlightTable: @unchecked Sendable {
             guard let reply = await caller.reply.wait(until: deadline) else {
                 removeCallers(of: flight) { $0[number] = nil }
                 try Task.checkCancellation()
-                throw Failure(.timedOut, "the value of \(key) was not ready in time")
+                throw GrepvineFailure(.timedOut, "the value of \(key) was not ready in time")
             }
             if let reply { return try reply.value(as: type) }
         }
     }
 
     /// Starts a background refresh, unless the key has one or the limit is reached.
-    func refresh(_ key: Key, _ work: @escaping @Sendable () async -> Void) {
+    func refresh(_ key: GrepvineKey, _ work: @escaping @Sendable () async -> Void) {
         lock.withLock {
             guard !isShutDown, refreshes[key] == nil, refreshes.count < Self.maxRefreshes else {
                 return

@@ -2,7 +2,7 @@ public import GrepvineDistCore
 import GrepvineTransport
 
 /// Reading a key and computing its value after a miss.
-extension Client {
+extension GrepvineClient {
     /// Returns the value of a key, and computes and stores it if the key is missing.
     ///
     /// Concurrent callers in all processes share one computation, which runs under a lease. If its
@@ -96,7 +96,7 @@ extension Client {
     func tagSet(_ names: [String]) -> TagSet { TagSet(names, prefix: configuration.tagKeyPrefix) }
 
     private func value<Value>(
-        of key: Key, _ policy: ComputePolicy<Value>, _ timeout: Duration?,
+        of key: GrepvineKey, _ policy: ComputePolicy<Value>, _ timeout: Duration?,
         _ compute: @escaping @Sendable () async throws -> Value?
     ) async throws -> Value? {
         let cached = try cachedEntry(of: key, policy.tags)
@@ -123,10 +123,10 @@ extension Client {
     }
 
     /// Returns the near cache's answer, in which an invalidated value is absent.
-    private func cachedEntry(of key: Key, _ tags: TagSet) throws -> Entry?? {
+    private func cachedEntry(of key: GrepvineKey, _ tags: TagSet) throws -> GrepvineEntry?? {
         guard let cached = try cachedEntry(of: key, nil) else { return nil }
         guard let entry = cached, !tags.isEmpty else { return .some(cached) }
-        var entries: [Key: Entry] = [:]
+        var entries: [GrepvineKey: GrepvineEntry] = [:]
         for key in tags.keys(toCheck: [key]) {
             guard let entry = try cachedEntry(of: key, nil) else { return nil }
             entries[key] = entry
@@ -136,11 +136,15 @@ extension Client {
 
     /// Reads a key, and leaves half of the time for computing it in case the read times out.
     /// Callers share the first read that is sent after their call, so each sees its own writes.
-    private func lookUp(_ key: Key, _ tags: TagSet, _ timeout: Duration) async throws -> Entry? {
+    private func lookUp(_ key: GrepvineKey, _ tags: TagSet, _ timeout: Duration) async throws
+        -> GrepvineEntry?
+    {
         let hasFallback = configuration.computesDuringOutage
         let deadline = SystemClock.instant() + (hasFallback ? timeout / 2 : timeout)
         do {
-            return try await flights.result(.read, of: key, tags, as: Entry.self, until: deadline) {
+            return try await flights.result(
+                .read, of: key, tags, as: GrepvineEntry.self, until: deadline
+            ) {
                 _ in
                 let sentAt = SystemClock.instant()
                 do {
@@ -156,13 +160,13 @@ extension Client {
                     return FlightTable.Outcome(error)
                 }
             }
-        } catch let failure as Failure where computes(despite: failure) {
+        } catch let failure as GrepvineFailure where computes(despite: failure) {
             throw CacheFailure(cause: failure)
         }
     }
 
     private func value<Value>(
-        replacing entry: Entry?, by computation: Computation<Value>, until deadline: Instant
+        replacing entry: GrepvineEntry?, by computation: Computation<Value>, until deadline: Instant
     ) async throws -> Value? {
         let (key, policy) = (computation.key, computation.policy)
         if let entry, let value = policy.value(of: entry) {
@@ -188,7 +192,8 @@ extension Client {
 
     /// Computes a value without the cluster. A client that has shut down has no flights to share.
     private func value<Value>(
-        despite failure: Failure, by computation: Computation<Value>, until deadline: Instant
+        despite failure: GrepvineFailure, by computation: Computation<Value>,
+        until deadline: Instant
     ) async throws -> Value? {
         do {
             return try await flights.result(
@@ -202,7 +207,7 @@ extension Client {
         }
     }
 
-    private func isStale(_ entry: Entry, _ policy: ComputePolicy<some Sendable>) -> Bool {
+    private func isStale(_ entry: GrepvineEntry, _ policy: ComputePolicy<some Sendable>) -> Bool {
         guard policy.staleWindow > .zero, let expiry = entry.expiry else { return false }
         return expiry - (SystemClock.wall() + flights.clockOffset) <= policy.staleWindow
     }

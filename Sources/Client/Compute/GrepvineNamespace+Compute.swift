@@ -43,6 +43,8 @@ extension GrepvineNamespace {
         }
         let length = prefix.utf8.count
         return Dictionary(
-            uniqueKeysWithValues: values.map { (Key(Array($0.bytes.dropFirst(length))), $1) })
+            uniqueKeysWithValues: values.map {
+                (GrepvineKey(Array($0.bytes.dropFirst(length))), $1)
+            })
     }
 }

@@ -6,7 +6,7 @@ import GrepvineDistCore
 /// the value lies a *stamp*: a hash of its version and of the generations from before its
 /// computation. Versions never repeat, so the loss of any of these keys can only cause a miss.
 struct TagSet: Hashable, Sendable {
-    let keys: [Key]
+    let keys: [GrepvineKey]
     private let prefix: String
 
     /// Unused tags would otherwise stay for ever, and `volatile-s3fifo` could not evict them.
@@ -14,28 +14,34 @@ struct TagSet: Hashable, Sendable {
 
     init(_ names: [String], prefix: String) {
         self.prefix = prefix
-        keys = Set(names.map { Key(prefix + "name:" + $0) }).sorted()
+        keys = Set(names.map { GrepvineKey(prefix + "name:" + $0) }).sorted()
     }
 
     var isEmpty: Bool { keys.isEmpty }
 
     /// The keys that `isCurrent` needs for these values.
-    func keys(toCheck values: [Key]) -> [Key] { isEmpty ? [] : keys + values.map(stampKey) }
+    func keys(toCheck values: [GrepvineKey]) -> [GrepvineKey] {
+        isEmpty ? [] : keys + values.map(stampKey)
+    }
 
     /// The name is a hash, because the key may be long, or be personal data that gets erased.
-    func stampKey(of key: Key) -> Key { Key(prefix + "stamp:" + Self.digest(key.bytes)) }
+    func stampKey(of key: GrepvineKey) -> GrepvineKey {
+        GrepvineKey(prefix + "stamp:" + Self.digest(key.bytes))
+    }
 
-    func stamp(of version: Version, _ generations: [Version]) -> String {
+    func stamp(of version: GrepvineVersion, _ generations: [GrepvineVersion]) -> String {
         Self.digest(Array(([version] + generations).map(\.description).joined().utf8))
     }
 
     /// Whether no tag has been invalidated since the computation of this version of a key began.
-    func isCurrent(_ version: Version, of key: Key, in entries: [Key: Entry]) -> Bool {
+    func isCurrent(
+        _ version: GrepvineVersion, of key: GrepvineKey, in entries: [GrepvineKey: GrepvineEntry]
+    ) -> Bool {
         isEmpty || entries[stampKey(of: key)]?.text == stamp(of: version, generations(in: entries))
     }
 
     /// A missing tag has the generation zero, with which no stamp is made.
-    func generations(in entries: [Key: Entry]) -> [Version] {
+    func generations(in entries: [GrepvineKey: GrepvineEntry]) -> [GrepvineVersion] {
         keys.map { entries[$0]?.version ?? .zero }
     }
 
@@ -45,7 +51,7 @@ struct TagSet: Hashable, Sendable {
     }
 }
 
-extension Client {
+extension GrepvineClient {
     /// Makes `getOrCompute` compute all values with this tag again, including those whose
     /// computation is running. It takes one request, however many values have the tag.
     ///
@@ -64,7 +70,7 @@ extension Client {
     }
 
     /// Returns the generations of tags, and creates those that are missing.
-    func generations(of tags: TagSet) async throws -> [Version] {
+    func generations(of tags: TagSet) async throws -> [GrepvineVersion] {
         var generations = tags.generations(in: try await get(tags.keys, consistency: .quorum))
         for (index, key) in tags.keys.enumerated() {
             while generations[index] == .zero {

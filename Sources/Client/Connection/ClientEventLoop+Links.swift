@@ -26,7 +26,9 @@ extension ClientEventLoop {
             _ = resolutions.post(DNSResolution(token: token, result: result))
         }
         if !isStarted {
-            fail(link, Failure(.unavailable, "\(address): cannot start a DNS resolver thread"))
+            fail(
+                link,
+                GrepvineFailure(.unavailable, "\(address): cannot start a DNS resolver thread"))
         }
     }
 
@@ -116,7 +118,7 @@ extension ClientEventLoop {
 
     /// Closes a failed connection or attempt and starts its backoff. Its calls are rerouted if that
     /// is safe.
-    func fail(_ link: NodeLink, _ failure: Failure) {
+    func fail(_ link: NodeLink, _ failure: GrepvineFailure) {
         instruments?.failing(link, failure)
         let wasReady = link.state == .ready
         let sent = link.inFlight.sorted { $0.key < $1.key }
@@ -205,8 +207,8 @@ extension ClientEventLoop {
 
     private static let wrongPortAdvice = "this is not its RPC port (--port, 7946 by default)"
 
-    static func unreachable(_ link: NodeLink, _ reason: String) -> Failure {
-        Failure(.unavailable, "\(link.address): \(reason)")
+    static func unreachable(_ link: NodeLink, _ reason: String) -> GrepvineFailure {
+        GrepvineFailure(.unavailable, "\(link.address): \(reason)")
     }
 
     func connect(_ link: NodeLink, inProcess node: any InProcessNode) {
@@ -220,7 +222,7 @@ extension ClientEventLoop {
             inProcessConnection.store(id, ordering: .relaxed)
             sendHello(link, connection)
         } catch {
-            fail(link, Self.unreachable(link, (error as? Failure)?.message ?? "\(error)"))
+            fail(link, Self.unreachable(link, (error as? GrepvineFailure)?.message ?? "\(error)"))
         }
     }
 
@@ -443,7 +445,7 @@ extension ClientEventLoop {
     /// Returns a failure if a member's host name has resolved to another member because of an
     /// outdated DNS record. The client's only connection is kept, because the topology may be
     /// outdated instead.
-    private func staleNameFailure(reaching node: NodeID, on link: NodeLink) -> Failure? {
+    private func staleNameFailure(reaching node: NodeID, on link: NodeLink) -> GrepvineFailure? {
         guard let topology, let reached = topology.member(node), reached.address != link.address,
             topology.members.contains(where: { $0.address == link.address }),
             SocketAddress(link.address) == nil, links.values.contains(where: { $0.state == .ready })
@@ -453,16 +455,18 @@ extension ClientEventLoop {
 
     /// Checks a node's protocol version, cluster name and cluster ID. Returns nil if they are
     /// acceptable.
-    private func handshakeFailure(for welcome: HandshakeWelcome, from link: NodeLink) -> Failure? {
+    private func handshakeFailure(for welcome: HandshakeWelcome, from link: NodeLink)
+        -> GrepvineFailure?
+    {
         guard ProtocolVersion.supported.contains(welcome.protocolVersion) else {
             let supported = ProtocolVersion.supported
-            return Failure(
+            return GrepvineFailure(
                 .unsupportedProtocol,
                 "\(link.address) chose protocol version \(welcome.protocolVersion), this"
                     + " client supports \(supported.lowerBound) to \(supported.upperBound)")
         }
         if let expected = configuration.cluster, expected != welcome.cluster {
-            return Failure(
+            return GrepvineFailure(
                 .wrongCluster,
                 "\(link.address) belongs to cluster \"\(welcome.cluster)\", this client expects "
                     + "cluster \"\(expected)\"")
@@ -479,14 +483,14 @@ extension ClientEventLoop {
             memberLinks = []
             return nil
         }
-        return Failure(
+        return GrepvineFailure(
             .wrongCluster,
             "\(link.address) belongs to cluster \"\(welcome.cluster)\" (\(id)), this"
                 + " client is connected to cluster \"\(topology.cluster)\""
                 + " (\(topology.clusterID))")
     }
 
-    private static func rejection(_ link: NodeLink, _ failure: Failure) -> Failure {
+    private static func rejection(_ link: NodeLink, _ failure: GrepvineFailure) -> GrepvineFailure {
         var failure = failure
         failure.message = "\(link.address) rejected the handshake: \(failure.message)"
         return failure
@@ -511,7 +515,7 @@ extension ClientEventLoop {
         for link in active where link.health.isAvoided { rerouteCalls(from: link) }
         guard links.values.contains(where: isDown) else { return }
         for call in waitingCalls where call.failsFast && isClusterDown(for: call) {
-            finish(call, call.isRead ? .clusterDown : Failure.clusterDown.indefinite)
+            finish(call, call.isRead ? .clusterDown : GrepvineFailure.clusterDown.indefinite)
         }
     }
 
@@ -538,7 +542,7 @@ extension ClientEventLoop {
             link.openGreps.isEmpty || silence >= configuration.grepTimeout,
             link.inFlight.values.allSatisfy({ $0.timeout < silence })
         {
-            fail(link, Failure(.unavailable, "\(link.address) is not responding"))
+            fail(link, GrepvineFailure(.unavailable, "\(link.address) is not responding"))
         }
     }
 
@@ -587,22 +591,24 @@ extension ClientEventLoop {
     }
 }
 
-extension Failure {
-    static let clusterDown = Failure(.unreachable, "too few nodes are responding")
+extension GrepvineFailure {
+    static let clusterDown = GrepvineFailure(.unreachable, "too few nodes are responding")
 }
 
 /// A node in the client's own process, which the client reaches without a socket
 /// (docs/design/client.md).
 package protocol InProcessNode: Sendable {
     /// Returns whether the node has this address.
-    func isAt(_ address: Address) -> Bool
+    func isAt(_ address: GrepvineAddress) -> Bool
 
     /// Opens a connection, on which the usual handshake follows. `certificateName` is the common
     /// name of the client's certificate, if it has one.
-    func connect(certificateName: String?) throws(Failure) -> (pipe: MemoryPipe, id: UInt64)
+    func connect(certificateName: String?) throws(GrepvineFailure) -> (pipe: MemoryPipe, id: UInt64)
 
     /// Reads a key on the calling thread, with the rights of the connection `id`. Returns the
     /// entry and the cluster time, or nil if the read must be sent as a request.
-    func read(_ key: Key, _ level: Consistency?, atLeast: Version?, on id: UInt64)
-        -> (entry: Entry?, time: WallTime)?
+    func read(
+        _ key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion?, on id: UInt64
+    )
+        -> (entry: GrepvineEntry?, time: GrepvineTime)?
 }

@@ -5,8 +5,6 @@ import Synchronization
 /// The client's event loop: one thread that owns the poller, the connections and the topology.
 /// Calls arrive through a bounded mailbox, and the thread blocks only in the poller.
 final class ClientEventLoop: @unchecked Sendable {
-    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
-    // re-entry.
     // Sendable: other threads use only the mailboxes, the wakeup and the `stopping` flag. All other
     // state belongs to the thread that executes `run`.
 
@@ -20,7 +18,7 @@ final class ClientEventLoop: @unchecked Sendable {
     /// The maximum number of times a call is written to a connection, unless nodes are not ready.
     static let maxSends = 4
 
-    let configuration: ClientConfiguration
+    let configuration: GrepvineClientConfiguration
     let routesDirectly: Bool
     let nearCache: SharedNearCache?
     let wakeup: Wakeup
@@ -37,63 +35,63 @@ final class ClientEventLoop: @unchecked Sendable {
     var poller: Poller
     var tls: ClientTLS?
     var instruments: ClientInstruments?
-    @safe @exclusivity(unchecked) var now = SystemClock.instant()
+    @safe var now = SystemClock.instant()
     var random = SeededGenerator(seed: .random(in: .min ... .max))
     /// When to next check for expired call deadlines and connection timers; never after the
     /// earliest.
-    @safe @exclusivity(unchecked) private var nextSweep = Instant.distantFuture
-    @safe @exclusivity(unchecked) var nextLivenessCheck = Instant.distantFuture
-    var links: [Address: NodeLink] = [:]
+    @safe private var nextSweep = Instant.distantFuture
+    @safe var nextLivenessCheck = Instant.distantFuture
+    var links: [GrepvineAddress: NodeLink] = [:]
     var linksByToken: [UInt64: NodeLink] = [:]
     var lastToken: UInt64 = ClientEventLoop.wakeupToken
-    @safe @exclusivity(unchecked) var lastRequestID: UInt64 = 0
-    @safe @exclusivity(unchecked) var dirty: [NodeLink] = []
+    @safe var lastRequestID: UInt64 = 0
+    @safe var dirty: [NodeLink] = []
     let decoder: FrameDecoder
     let decompressor = BodyDecompressor()
     var writer = MsgpackWriter()
     /// The calls completed in this loop iteration. They are resumed together after the output has
     /// been flushed, so that the callers' threads are woken only once.
-    @safe @exclusivity(unchecked) var completed: [PendingCall] = []
-    @safe @exclusivity(unchecked) private var completionBatches = CompletionBatches()
-    @safe @exclusivity(unchecked) var completionDelay = CompletionDelay()
+    @safe var completed: [PendingCall] = []
+    @safe private var completionBatches = CompletionBatches()
+    @safe var completionDelay = CompletionDelay()
     /// The calls to route or reroute before the next poll.
     var backlog: [PendingCall] = []
 
-    @safe @exclusivity(unchecked) var topology: Topology?
+    @safe var topology: Topology?
     /// The cluster's default consistency levels, as the topology gives them.
-    @safe @exclusivity(unchecked) var defaultLevels: (read: Consistency?, write: Consistency?)
+    @safe var defaultLevels: (read: GrepvineConsistency?, write: GrepvineConsistency?)
     /// The link to each member, in the order of the topology's members.
-    @safe @exclusivity(unchecked) var memberLinks: [NodeLink] = [] {
+    @safe var memberLinks: [NodeLink] = [] {
         didSet { ownerGroups = PartitionOwnerLinksCache() }
     }
     /// The topology request in flight, if any.
-    @safe @exclusivity(unchecked) var refreshCall: PendingCall?
+    @safe var refreshCall: PendingCall?
     /// Whether the cluster may have formed again, in which case its epochs restart at 1.
-    @safe @exclusivity(unchecked) var mayHaveReformed = false
+    @safe var mayHaveReformed = false
     /// The earliest time at which the topology may be fetched again.
     var refreshNotBefore = Instant.start
     /// Assigns versions to client-coordinated writes. The origin is random, so that it is never
     /// reused (rule V2).
-    @safe @exclusivity(unchecked) var clock = VersionClock(origin: .random(in: .min ... .max))
+    @safe var clock = VersionClock(origin: .random(in: .min ... .max))
     /// The latest wall time reported by a node, and when it arrived. TTLs are measured in cluster
     /// time.
-    @safe @exclusivity(unchecked) private var lastClockReading: (time: WallTime, at: Instant)?
+    @safe private var lastClockReading: (time: GrepvineTime, at: Instant)?
     /// After clock skew is detected, the client lets nodes timestamp its writes until this time.
-    @safe @exclusivity(unchecked) var clientTimestampsResumeAt = Instant.start
-    @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
-    @safe @exclusivity(unchecked) var ownerGroups = PartitionOwnerLinksCache()
+    @safe var clientTimestampsResumeAt = Instant.start
+    @safe var fanOuts = FanOutTable()
+    @safe var ownerGroups = PartitionOwnerLinksCache()
     /// Selects the owners that reads contact first. It changes only when the output is flushed, so
     /// the reads of one loop iteration share frames and complete together.
-    @safe @exclusivity(unchecked) var readRotation = 0
+    @safe var readRotation = 0
     /// The earliest time at which a read may need hedging (rule R3).
-    @safe @exclusivity(unchecked) var nextHedge = Instant.distantFuture
+    @safe var nextHedge = Instant.distantFuture
     /// Limits the share of reads that are hedged.
-    @safe @exclusivity(unchecked) var hedgeBudget = HedgeBudget()
+    @safe var hedgeBudget = HedgeBudget()
     /// The calls waiting for the topology refresh.
     var topologyWaiters: [PendingCall] = []
 
     init(
-        _ configuration: ClientConfiguration, tls: ClientTLS? = nil,
+        _ configuration: GrepvineClientConfiguration, tls: ClientTLS? = nil,
         nearCache: SharedNearCache? = nil
     ) throws(SocketError) {
         self.tls = tls
@@ -133,15 +131,16 @@ final class ClientEventLoop: @unchecked Sendable {
 
     /// Runs the event loop until `stop` is called or polling fails, and returns that failure, if
     /// any. Every call is completed before this returns.
-    func run() -> Failure? {
-        var loopFailure: Failure?
+    func run() -> GrepvineFailure? {
+        var loopFailure: GrepvineFailure?
         do throws(SocketError) {
             while !isStopping { try runOnce() }
         } catch {
-            loopFailure = Failure(.unavailable, "the client's event loop failed: \(error)")
+            loopFailure = GrepvineFailure(.unavailable, "the client's event loop failed: \(error)")
         }
         shutDown(
-            loopFailure ?? Failure(.cancelled, "the client was shut down before the reply arrived"))
+            loopFailure
+                ?? GrepvineFailure(.cancelled, "the client was shut down before the reply arrived"))
         return loopFailure
     }
 
@@ -198,7 +197,7 @@ final class ClientEventLoop: @unchecked Sendable {
     }
 
     /// The estimated current cluster time; nil before the first reply.
-    var clusterTime: WallTime? { lastClockReading.map { $0.time + (now - $0.at) } }
+    var clusterTime: GrepvineTime? { lastClockReading.map { $0.time + (now - $0.at) } }
 
     /// Updates the cluster time estimate from the timestamp in a node's reply.
     func recordClusterTime(_ timestamp: UInt64) {
@@ -249,7 +248,7 @@ final class ClientEventLoop: @unchecked Sendable {
         }
     }
 
-    private func shutDown(_ failure: Failure) {
+    private func shutDown(_ failure: GrepvineFailure) {
         submissions.close()
         cancellations.close()
         resolutions.close()
@@ -289,7 +288,7 @@ struct LinkTracking {
 
     var poll = InvalidationPoll()
     /// The key of each tracked read that awaits its response.
-    var reads: [UInt64: Key] = [:]
+    var reads: [UInt64: GrepvineKey] = [:]
 }
 
 /// Tracked reads and polls for invalidations (docs/design/client.md).

@@ -8,15 +8,15 @@ final class ClientLifecycle: @unchecked Sendable {
     private enum State {
         case idle
         case running(ClientEventLoop)
-        case ended(Failure?)
+        case ended(GrepvineFailure?)
     }
 
     /// The client's computations, which end with it.
     let flights = FlightTable()
     private let lock = Lock()
-    @safe @exclusivity(unchecked) private var state = State.idle
+    @safe private var state = State.idle
     private var hasRun = false
-    private var waiters: [CheckedContinuation<Failure?, Never>] = []
+    private var waiters: [CheckedContinuation<GrepvineFailure?, Never>] = []
 
     var isStarted: Bool { lock.withLock { if case .idle = state { false } else { true } } }
 
@@ -29,10 +29,12 @@ final class ClientLifecycle: @unchecked Sendable {
     }
 
     func start(
-        _ configuration: ClientConfiguration, _ instruments: ClientInstruments?,
+        _ configuration: GrepvineClientConfiguration, _ instruments: ClientInstruments?,
         _ nearCache: SharedNearCache?
-    ) throws(Failure) {
-        if let reason = configuration.validationError { throw Failure(.badConfiguration, reason) }
+    ) throws(GrepvineFailure) {
+        if let reason = configuration.validationError {
+            throw GrepvineFailure(.badConfiguration, reason)
+        }
         let tls = try configuration.tls.map(ClientTLS.init)
         let dispatcher: ClientEventLoop
         let reporter: HookReporter?
@@ -41,12 +43,12 @@ final class ClientLifecycle: @unchecked Sendable {
             dispatcher.instruments = instruments
             reporter = try instruments?.makeReporter { nearCache?.statistics }
         } catch {
-            throw Failure(.unavailable, "cannot start the client: \(error)")
+            throw GrepvineFailure(.unavailable, "cannot start the client: \(error)")
         }
-        try lock.withLock { () throws(Failure) in
+        try lock.withLock { () throws(GrepvineFailure) in
             switch state {
             case .idle: state = .running(dispatcher)
-            case .running: throw Failure(.alreadyRunning, "the client is already running")
+            case .running: throw GrepvineFailure(.alreadyRunning, "the client is already running")
             case .ended: throw .clientShutDown
             }
         }
@@ -59,14 +61,15 @@ final class ClientLifecycle: @unchecked Sendable {
             }
         if !isStarted {
             reporter?.stop()
-            let failure = Failure(.unavailable, "cannot start the client: thread creation failed")
+            let failure = GrepvineFailure(
+                .unavailable, "cannot start the client: thread creation failed")
             end(failure)
             throw failure
         }
     }
 
-    func dispatcher() throws(Failure) -> ClientEventLoop {
-        try lock.withLock { () throws(Failure) in
+    func dispatcher() throws(GrepvineFailure) -> ClientEventLoop {
+        try lock.withLock { () throws(GrepvineFailure) in
             switch state {
             case .idle: throw .neverStarted
             case .running(let dispatcher): return dispatcher
@@ -89,9 +92,9 @@ final class ClientLifecycle: @unchecked Sendable {
 
     /// Waits until the dispatcher has ended. Returns the failure that ended it, or nil after
     /// `stop`.
-    func wait() async -> Failure? {
+    func wait() async -> GrepvineFailure? {
         await withCheckedContinuation { waiter in
-            let outcome = lock.withLock { () -> Failure?? in
+            let outcome = lock.withLock { () -> GrepvineFailure?? in
                 if case .ended(let failure) = state { return .some(failure) }
                 waiters.append(waiter)
                 return nil
@@ -100,7 +103,7 @@ final class ClientLifecycle: @unchecked Sendable {
         }
     }
 
-    private func end(_ failure: Failure?) {
+    private func end(_ failure: GrepvineFailure?) {
         flights.shutDown()
         let waiting = lock.withLock {
             state = .ended(failure)

@@ -10,11 +10,11 @@ struct ClientTLS {
     private var context: TLSContext
     private var loadedAt = SystemClock.instant()
 
-    init(_ configuration: TLSConfiguration) throws(Failure) {
+    init(_ configuration: GrepvineTLSConfiguration) throws(GrepvineFailure) {
         do {
             context = try TLSContext(configuration)
         } catch {
-            throw Failure(.badConfiguration, "tls: \(error)")
+            throw GrepvineFailure(.badConfiguration, "tls: \(error)")
         }
     }
 
@@ -22,7 +22,7 @@ struct ClientTLS {
 
     /// Starts TLS on a new connection. While the files are unusable, for example between the
     /// replacement of a key and that of its certificate, their last usable contents apply.
-    mutating func start(on connection: Connection, to address: Address, at now: Instant) {
+    mutating func start(on connection: Connection, to address: GrepvineAddress, at now: Instant) {
         if now >= loadedAt + Self.reloadInterval {
             loadedAt = now
             context = (try? TLSContext(context.configuration)) ?? context
@@ -33,7 +33,7 @@ struct ClientTLS {
 
 extension ClientEventLoop {
     /// Returns the failure for a connection that ended for `reason`, unless TLS has a better one.
-    func failure(of connection: Connection, _ link: NodeLink, _ reason: String) -> Failure {
+    func failure(of connection: Connection, _ link: NodeLink, _ reason: String) -> GrepvineFailure {
         guard link.state == .handshaking else { return Self.unreachable(link, reason) }
         let tlsFailure = connection.tlsFailure
         // A node that is stopping also closes the connection, so this failure is retryable.
@@ -42,6 +42,6 @@ extension ClientEventLoop {
                 link, "connection closed during the TLS handshake; does the node use TLS?")
         }
         guard let tlsFailure else { return Self.unreachable(link, reason) }
-        return Failure(.tlsFailed, "\(link.address): TLS handshake failed: \(tlsFailure)")
+        return GrepvineFailure(.tlsFailed, "\(link.address): TLS handshake failed: \(tlsFailure)")
     }
 }

@@ -4,8 +4,6 @@ import GrepvineTransport
 /// The client's state for one node address: at most one connection, its queued and in-flight calls,
 /// and its recent failures and latency. Accessed only by the dispatcher thread.
 final class NodeLink {
-    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
-    // re-entry.
     enum State {
         /// Not connected. The next attempt may start at `retryAt`.
         case idle
@@ -22,13 +20,13 @@ final class NodeLink {
         case outside
     }
 
-    let address: Address
-    @safe @exclusivity(unchecked) var membership = Membership.staying
-    @safe @exclusivity(unchecked) var state = State.idle
+    let address: GrepvineAddress
+    @safe var membership = Membership.staying
+    @safe var state = State.idle
     /// Identifies the current connection or attempt to the poller and to grep streams. Never
     /// reused.
     var token: UInt64 = 0
-    @safe @exclusivity(unchecked) var connection: Connection?
+    @safe var connection: Connection?
     var interest: PollInterest = []
     /// The host's other resolved addresses, to try if the current one fails.
     var remainingAddresses: [SocketAddress] = []
@@ -37,43 +35,43 @@ final class NodeLink {
     var retryAt = Instant.start
     /// The number of failures since the last successful handshake.
     var failures = 0
-    var lastFailure: Failure?
+    var lastFailure: GrepvineFailure?
     /// The node ID received in the handshake; nil unless the link is ready.
-    @safe @exclusivity(unchecked) var node: NodeID?
+    @safe var node: NodeID?
     /// The topology member that this link is expected to reach.
-    @safe @exclusivity(unchecked) var member = NodeID(high: 0, low: 0)
+    @safe var member = NodeID(high: 0, low: 0)
     /// True if the topology places that member in the client's zone.
     var isInOwnZone = false
     /// True if that member runs in the client's process.
     var isInProcess = false
     /// True if output must be flushed at the end of this event loop iteration.
-    @safe @exclusivity(unchecked) var isDirty = false
+    @safe var isDirty = false
 
     /// The calls to send as soon as the link is ready.
-    @safe @exclusivity(unchecked) var queue: [PendingCall] = []
-    @safe @exclusivity(unchecked) var inFlight: [UInt64: PendingCall] = [:]
+    @safe var queue: [PendingCall] = []
+    @safe var inFlight: [UInt64: PendingCall] = [:]
     /// The requests in `inFlight` that wait for Pub/Sub messages, and are no load.
-    @safe @exclusivity(unchecked) var polls: Set<UInt64> = []
+    @safe var polls: Set<UInt64> = []
     /// The number of client-coordinated reads and writes that await this node's reply.
-    @safe @exclusivity(unchecked) var pendingFanOutCount = 0
+    @safe var pendingFanOutCount = 0
     /// Client-coordinated requests batched in this event loop iteration, not yet in the output
     /// buffer.
-    @safe @exclusivity(unchecked) var writes = ClientRequestBatcher(.writeBatch)
-    @safe @exclusivity(unchecked) var reads = ClientRequestBatcher(.versionBatch)
-    @safe @exclusivity(unchecked) var gets = ClientRequestBatcher(.readBatch)
+    @safe var writes = ClientRequestBatcher(.writeBatch)
+    @safe var reads = ClientRequestBatcher(.versionBatch)
+    @safe var gets = ClientRequestBatcher(.readBatch)
     /// The epoch by which all batched requests were routed.
-    @safe @exclusivity(unchecked) var batchEpoch: UInt64 = 0
+    @safe var batchEpoch: UInt64 = 0
     /// True if the node's batched replies fit `maxFrame`.
-    @safe @exclusivity(unchecked) var supportsBatches = false
+    @safe var supportsBatches = false
     /// True if the node's handshake said that it spills no values to disk.
-    @safe @exclusivity(unchecked) var keepsAllInMemory = false
+    @safe var keepsAllInMemory = false
     /// Client-coordinated requests with this ID or higher have sent no bytes to this node yet.
     var firstUnsentFanOutID: UInt64 = 0
-    @safe @exclusivity(unchecked) var health = LinkHealth()
+    @safe var health = LinkHealth()
     /// The members that the node suspected in its last pong.
     var suspects: Set<NodeID> = []
     /// The node's estimated tail latency for reads, which sets the delay before hedging (rule R3).
-    @safe @exclusivity(unchecked) var tailLatency = TailLatencyEstimator()
+    @safe var tailLatency = TailLatencyEstimator()
     /// The IDs of the requests that open a grep or a feed and whose caller is gone. Each stream is
     /// cancelled when its first batch arrives.
     var abandonedOpens: Set<UInt64> = []
@@ -82,7 +80,7 @@ final class NodeLink {
     /// The near cache's requests; nil until a tracked read is sent on this connection.
     var tracking: LinkTracking?
 
-    init(_ address: Address) { self.address = address }
+    init(_ address: GrepvineAddress) { self.address = address }
 
     var load: Int { queue.count + inFlight.count - polls.count + pendingFanOutCount }
 

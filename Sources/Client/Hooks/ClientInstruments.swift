@@ -24,7 +24,7 @@ final class ClientInstruments: Sendable {
     private static let reportsPerWakeup = 1024
     private static let maxFieldLength = 256
 
-    let configuration: ClientConfiguration
+    let configuration: GrepvineClientConfiguration
     /// The attributes that every span has.
     let spanAttributes: [String: GrepvineSpanAttribute]
     /// The number of connections that have completed their handshake and are open.
@@ -38,7 +38,7 @@ final class ClientInstruments: Sendable {
     private let enabledLevels = Atomic<UInt8>(0)
 
     /// Returns nil if the configuration has no hooks.
-    init?(_ configuration: ClientConfiguration) {
+    init?(_ configuration: GrepvineClientConfiguration) {
         let hooks = configuration.hooks
         let needsReporter = hooks.logger != nil || hooks.metrics != nil
         guard needsReporter || hooks.tracer != nil else { return nil }
@@ -54,7 +54,7 @@ final class ClientInstruments: Sendable {
         return queue
     }
 
-    private static func spanAttributes(of configuration: ClientConfiguration)
+    private static func spanAttributes(of configuration: GrepvineClientConfiguration)
         -> [String: GrepvineSpanAttribute]
     {
         var server = configuration.seeds.first
@@ -140,7 +140,7 @@ extension GrepvineLogEvent.Level {
 /// The events of the client's event loop. None has a key, a value or the message of a failed
 /// request, which can quote a key.
 extension ClientInstruments {
-    func connected(to address: Address, _ welcome: HandshakeWelcome) {
+    func connected(to address: GrepvineAddress, _ welcome: HandshakeWelcome) {
         connections.add(1, ordering: .relaxed)
         log(
             .info, "connected",
@@ -159,7 +159,7 @@ extension ClientInstruments {
 
     /// Records the failure of a connection or attempt, before the link is reset. A failure that
     /// repeats the previous one is logged at debug level.
-    func failing(_ link: NodeLink, _ failure: Failure) {
+    func failing(_ link: NodeLink, _ failure: GrepvineFailure) {
         increment(.connectionFailures)
         // A node that rejects credentials may name them in its message.
         let isRejection = failure.code == .unauthenticated || failure.code == .unauthorized
@@ -185,7 +185,7 @@ extension ClientInstruments {
             ])
     }
 
-    func topologyRefreshFailed(_ code: Failure.Code) {
+    func topologyRefreshFailed(_ code: GrepvineFailure.Code) {
         log(.debug, "topology-refresh-failed", ["error": code.rawValue])
     }
 

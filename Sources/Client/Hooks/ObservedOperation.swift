@@ -50,9 +50,9 @@ final class ObservedOperation: Sendable {
     static let otherErrorType = "_OTHER"
 
     private static func errorType(of error: any Error) -> String {
-        if error is CancellationError { return Failure.Code.cancelled.rawValue }
+        if error is CancellationError { return GrepvineFailure.Code.cancelled.rawValue }
         // The code can come from a node, so its length is not trusted.
-        guard let code = (error as? Failure)?.code.rawValue, code.utf8.count <= 32 else {
+        guard let code = (error as? GrepvineFailure)?.code.rawValue, code.utf8.count <= 32 else {
             return otherErrorType
         }
         return code
@@ -67,14 +67,14 @@ extension PendingCall {
     var isTraced: Bool { trace.span != 0 }
 }
 
-extension Client {
+extension GrepvineClient {
     /// Runs `body` as a public operation, unless it is a step of another operation. The paths of
     /// `get` and `set` check `instruments` first, which saves them this `async` frame.
     ///
     /// `failure` returns the error of an operation that reports it in its result.
     func observe<Value>(
         _ name: ObservedOperation.Name, batchSize: Int? = nil, _ body: () async throws -> Value,
-        failure: (Value) -> Failure? = { _ in nil }
+        failure: (Value) -> GrepvineFailure? = { _ in nil }
     ) async throws -> Value {
         guard let operation = startOperation(name, batchSize: batchSize) else {
             return try await body()

@@ -1,7 +1,7 @@
 public import GrepvineDistCore
 
 /// Reads through the near cache.
-extension Client {
+extension GrepvineClient {
     /// The counters and the size of the near cache, or nil if the configuration has none.
     public var nearCacheStatistics: GrepvineNearCacheStatistics? { nearCache?.statistics }
 
@@ -9,8 +9,9 @@ extension Client {
     /// read must go to the cluster.
     @inline(__always)
     func cachedEntry(
-        of key: some GrepvineKeyConvertible, _ consistency: Consistency?, atLeast: Version? = nil
-    ) throws -> Entry?? {
+        of key: some GrepvineKeyConvertible, _ consistency: GrepvineConsistency?,
+        atLeast: GrepvineVersion? = nil
+    ) throws -> GrepvineEntry?? {
         guard let nearCache, consistency == nil else { return nil }
         try Task.checkCancellation()
         return nearCache.lookup(key, atLeast: atLeast)
@@ -19,8 +20,8 @@ extension Client {
     /// Returns the request for a read that `cachedEntry` has not answered.
     @inline(__always)
     func readRequest(
-        for key: Key, _ consistency: Consistency?, atLeast: Version? = nil
-    ) -> TypedRequest<Entry?> {
+        for key: GrepvineKey, _ consistency: GrepvineConsistency?, atLeast: GrepvineVersion? = nil
+    ) -> TypedRequest<GrepvineEntry?> {
         guard let nearCache, consistency == nil, nearCache.covers(key) else {
             return .entry(of: key, consistency ?? configuration.readConsistency, atLeast: atLeast)
         }
@@ -29,7 +30,9 @@ extension Client {
 
     /// Returns the level of a write, or nil for the cluster's default.
     @inline(__always)
-    func writeLevel(of key: Key, _ consistency: Consistency?) -> Consistency? {
+    func writeLevel(of key: GrepvineKey, _ consistency: GrepvineConsistency?)
+        -> GrepvineConsistency?
+    {
         if let consistency { return consistency }
         guard let level = configuration.writeConsistency else { return nil }
         return nearCache?.writeLevel(of: key, default: level) ?? level
@@ -38,12 +41,12 @@ extension Client {
     /// Reads a key for a session: through the near cache if it covers the key and a quorum is
     /// available, and otherwise from one owner.
     func getFromCacheOrOneOwner(
-        _ key: Key, atLeast: Version?, timeout: Duration?
-    ) async throws -> Entry? {
+        _ key: GrepvineKey, atLeast: GrepvineVersion?, timeout: Duration?
+    ) async throws -> GrepvineEntry? {
         if nearCache?.covers(key) == true {
             do {
                 return try await get(key, atLeast: atLeast, timeout: timeout)
-            } catch let failure as Failure where failure.code == .unavailable {}
+            } catch let failure as GrepvineFailure where failure.code == .unavailable {}
         }
         return try await get(key, consistency: .one, atLeast: atLeast, timeout: timeout)
     }

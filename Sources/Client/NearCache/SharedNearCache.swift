@@ -5,9 +5,9 @@ import GrepvineTransport
 /// only the event loop adds them.
 final class SharedNearCache: Sendable {
     private final class Shard: @unchecked Sendable {
-        // Sendable: `cache` is guarded by the lock, which also makes exclusivity checks redundant.
+        // Sendable: `cache` is guarded by the lock.
         let lock = Lock()
-        @safe @exclusivity(unchecked) var cache: NearCache
+        @safe var cache: NearCache
 
         init(_ cache: NearCache) { self.cache = cache }
     }
@@ -37,19 +37,22 @@ final class SharedNearCache: Sendable {
     }
 
     /// Whether the key has one of the configured prefixes.
-    func covers(_ key: Key) -> Bool {
+    func covers(_ key: GrepvineKey) -> Bool {
         prefixes.isEmpty || prefixes.contains { key.bytes.starts(with: $0) }
     }
 
     /// Returns the level of a write that names none. A cached key is written to a quorum, so that
     /// the QUORUM read of the next miss sees the write.
-    func writeLevel(of key: Key, default level: Consistency) -> Consistency {
+    func writeLevel(of key: GrepvineKey, default level: GrepvineConsistency) -> GrepvineConsistency
+    {
         level != .all && covers(key) ? .quorum : level
     }
 
     /// Returns the result of a read, which is `.some(nil)` for an absent key, or nil for a miss.
     /// It allocates nothing for a `String` or a `GrepvineKey`.
-    func lookup<Name: GrepvineKeyConvertible>(_ key: Name, atLeast: Version?) -> Entry?? {
+    func lookup<Name: GrepvineKeyConvertible>(_ key: Name, atLeast: GrepvineVersion?)
+        -> GrepvineEntry??
+    {
         guard Name.self == String.self else {
             // Safe: the buffer is used only during the call.
             return unsafe key.grepvineKey.bytes.withUnsafeBufferPointer {
@@ -61,7 +64,9 @@ final class SharedNearCache: Sendable {
         return text.withUTF8 { unsafe lookup(bytes: $0, atLeast: atLeast) }
     }
 
-    private func lookup(bytes: UnsafeBufferPointer<UInt8>, atLeast: Version?) -> Entry?? {
+    private func lookup(bytes: UnsafeBufferPointer<UInt8>, atLeast: GrepvineVersion?)
+        -> GrepvineEntry??
+    {
         guard prefixes.isEmpty || prefixes.contains(where: { unsafe bytes.starts(with: $0) })
         else { return nil }
         let buffer = UnsafeRawBufferPointer(bytes)
@@ -75,7 +80,7 @@ final class SharedNearCache: Sendable {
     }
 
     /// Runs `body` with the shard of a key locked.
-    func withShard<Output>(of key: Key, _ body: (inout NearCache) -> Output) -> Output {
+    func withShard<Output>(of key: GrepvineKey, _ body: (inout NearCache) -> Output) -> Output {
         let shard = shards[shardIndex(of: key)]
         return shard.lock.withLock { body(&shard.cache) }
     }
@@ -84,8 +89,9 @@ final class SharedNearCache: Sendable {
     func complete(_ request: Request, response: Response?) {
         if case .commands(let commands, _) = request {
             // The client has no command table, so any argument may be a key that has changed.
-            for argument in commands.flatMap({ $0.dropFirst() }) where Key.isValid(argument) {
-                complete(.delete(Key(argument), nil), response: nil)
+            for argument in commands.flatMap({ $0.dropFirst() }) where GrepvineKey.isValid(argument)
+            {
+                complete(.delete(GrepvineKey(argument), nil), response: nil)
             }
             return
         }
@@ -97,7 +103,7 @@ final class SharedNearCache: Sendable {
     }
 
     func apply(_ update: InvalidationPoll.Update, from connection: UInt64) {
-        var keys = [[Key]](repeating: [], count: Self.shardCount)
+        var keys = [[GrepvineKey]](repeating: [], count: Self.shardCount)
         for key in update.keys { keys[shardIndex(of: key)].append(key) }
         var part = update
         forEachShard { cache, index in
@@ -116,7 +122,7 @@ final class SharedNearCache: Sendable {
         }
     }
 
-    private func shardIndex(of key: Key) -> Int {
+    private func shardIndex(of key: GrepvineKey) -> Int {
         Self.shardIndex(of: key.bytes.withRawSpan { FastHash.hash($0, seed: seed) })
     }
 

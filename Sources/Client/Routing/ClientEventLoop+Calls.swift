@@ -49,14 +49,14 @@ extension ClientEventLoop {
 
     private func route(_ call: PendingCall, onConnection token: UInt64) {
         if let link = linksByToken[token], link.state == .ready { return enqueue(call, on: link) }
-        finish(call, Failure(.disconnected, "the connection of the stream was closed"))
+        finish(call, GrepvineFailure(.disconnected, "the connection of the stream was closed"))
     }
 
     private func enqueue(_ call: PendingCall, on link: NodeLink) {
         guard call.isInternal || link.load < configuration.maxInFlight else {
             return finish(
                 call,
-                Failure(
+                GrepvineFailure(
                     .overloaded,
                     "\(link.load) calls are in flight to \(link.address), the limit is"
                         + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
@@ -89,7 +89,7 @@ extension ClientEventLoop {
         guard size <= configuration.maxFrame else {
             return finish(
                 call,
-                Failure(
+                GrepvineFailure(
                     .tooLarge,
                     "the request is \(size) bytes, the limit is \(configuration.maxFrame) "
                         + "(maxFrame); nothing was sent"))
@@ -97,7 +97,7 @@ extension ClientEventLoop {
         guard connection.output.count + size <= connection.outputLimit else {
             return finish(
                 call,
-                Failure(
+                GrepvineFailure(
                     .overloaded,
                     "the output buffer for \(link.address) is full"
                         + " (\(connection.output.count) bytes); nothing was sent"))
@@ -157,7 +157,8 @@ extension ClientEventLoop {
             let cause = "the key was overwritten before enough owners had confirmed this write"
             finish(
                 call,
-                Failure(.unavailable, cause: cause, outcome: .unknown, version: failure.version))
+                GrepvineFailure(
+                    .unavailable, cause: cause, outcome: .unknown, version: failure.version))
         default: finish(call, failure)
         }
     }
@@ -166,11 +167,11 @@ extension ClientEventLoop {
     /// none of its bytes were transmitted (rule W4).
     func handleDisconnect(
         _ call: PendingCall, start: UInt64, on link: NodeLink, _ connection: Connection,
-        _ cause: Failure
+        _ cause: GrepvineFailure
     ) {
         call.stage = .unrouted
         let wasTransmitted = connection.bytesSent > start
-        let failure = Failure(
+        let failure = GrepvineFailure(
             .disconnected,
             "the connection to \(link.address) closed before the reply arrived: \(cause.cause)")
         call.lastFailure = failure
@@ -180,26 +181,26 @@ extension ClientEventLoop {
     }
 
     func expire(_ call: PendingCall) {
-        let failure: Failure
+        let failure: GrepvineFailure
         switch call.stage {
         case .sent(let link, _, _):
-            failure = Failure(
+            failure = GrepvineFailure(
                 .timedOut, "\(link.address) did not reply within \(call.timeout.clamped)",
                 isDefinite: call.isRead)
         case .queued(let link):
             let reason = link.lastFailure.map { ": \($0.cause)" } ?? ""
-            failure = Failure(
+            failure = GrepvineFailure(
                 .timedOut,
                 "timed out after \(call.timeout.clamped), \(link.address) is not connected\(reason)"
             )
         case .fannedOut(let fanOut):
-            failure = Failure(
+            failure = GrepvineFailure(
                 .timedOut, "too few owners replied within \(call.timeout.clamped)",
                 isDefinite: call.isRead, version: fanOut.write?.version)
         default:
             let reason = call.lastFailure.map { ": \($0.cause)" } ?? ""
             let missing = topology == nil ? ", no topology yet" : ""
-            failure = Failure(
+            failure = GrepvineFailure(
                 .timedOut, "timed out after \(call.timeout.clamped)\(missing)\(reason)")
         }
         finish(call, call.isRead || failure.isDefinite ? failure : failure.indefinite)
@@ -207,7 +208,7 @@ extension ClientEventLoop {
 
     /// Fails a call whose task was cancelled. A write that was already sent may have been applied.
     func handleCancellation(_ call: PendingCall) {
-        var failure = Failure.taskCancelled
+        var failure = GrepvineFailure.taskCancelled
         switch call.stage {
         case .sent where !call.isRead, .fannedOut where !call.isRead: failure = failure.indefinite
         default: break
@@ -215,7 +216,7 @@ extension ClientEventLoop {
         finish(call, failure)
     }
 
-    func finish(_ call: PendingCall, _ failure: Failure) {
+    func finish(_ call: PendingCall, _ failure: GrepvineFailure) {
         var failure = failure
         // Routing is the client's task, so the caller only learns that no node served the key.
         if failure.code == .notOwner, case .owner = call.target { failure.code = .unavailable }
@@ -252,7 +253,7 @@ extension ClientEventLoop {
     }
 
     /// Returns the failure to report for a call that has no nodes or attempts left.
-    private func finalFailure(_ call: PendingCall) -> Failure {
+    private func finalFailure(_ call: PendingCall) -> GrepvineFailure {
         // A revocation first shows as a closed connection, and then as a rejected handshake.
         if let rejection = call.connectionFailures.first(where: { $0.code == .unauthenticated }),
             call.lastFailure == nil || call.lastFailure?.code == .disconnected
@@ -264,13 +265,14 @@ extension ClientEventLoop {
             return decisive
         }
         let detail = call.connectionFailures.map(\.cause).joined(separator: "; ")
-        return Failure(.unreachable, "no node could be reached: \(detail); nothing was sent")
+        return GrepvineFailure(
+            .unreachable, "no node could be reached: \(detail); nothing was sent")
     }
 }
 
 /// Selection of the node that receives a call.
 extension ClientEventLoop {
-    func link(to address: Address) -> NodeLink {
+    func link(to address: GrepvineAddress) -> NodeLink {
         if let known = links[address] { return known }
         let link = NodeLink(address)
         links[address] = link
@@ -304,7 +306,7 @@ extension ClientEventLoop {
         }
     }
 
-    private func untriedLink(_ address: Address, for call: PendingCall) -> NodeLink? {
+    private func untriedLink(_ address: GrepvineAddress, for call: PendingCall) -> NodeLink? {
         call.tried.contains(address) ? nil : link(to: address)
     }
 
@@ -340,8 +342,8 @@ extension ClientEventLoop {
 
     /// Returns the links to `first`, the seeds and the members, in that order and without
     /// duplicates.
-    private func candidates(_ first: Address?) -> [NodeLink] {
-        var seen: Set<Address> = []
+    private func candidates(_ first: GrepvineAddress?) -> [NodeLink] {
+        var seen: Set<GrepvineAddress> = []
         let named = (first.map { [$0] } ?? []) + configuration.seeds
         return (named.map(link(to:)) + memberLinks).filter { seen.insert($0.address).inserted }
     }
@@ -432,7 +434,7 @@ extension ClientEventLoop {
 
 extension Request {
     /// The consistency level that the request names, if any.
-    var consistency: Consistency? {
+    var consistency: GrepvineConsistency? {
         switch self {
         case .get(_, let level, _), .set(_, _, _, _, let level, _), .delete(_, let level, _),
             .expire(_, _, let level):
@@ -458,11 +460,11 @@ extension ClientEventLoop {
 
     /// Suspends a call until the topology has been refreshed. The call fails if there is still no
     /// topology afterwards.
-    private func awaitTopology(_ call: PendingCall, first: Address? = nil) {
+    private func awaitTopology(_ call: PendingCall, first: GrepvineAddress? = nil) {
         guard topologyWaiters.count < configuration.maxInFlight else {
             return finish(
                 call,
-                Failure(
+                GrepvineFailure(
                     .overloaded,
                     "\(topologyWaiters.count) calls are waiting for the topology, the limit is"
                         + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
@@ -481,7 +483,7 @@ extension ClientEventLoop {
 
     /// Starts a refresh, preferably from `address`, if `epoch` is newer than the client's topology
     /// (rule P4) and the last refresh is long enough ago.
-    func refreshIfStale(epoch: UInt64, at address: Address?) {
+    func refreshIfStale(epoch: UInt64, at address: GrepvineAddress?) {
         guard isStale(comparedTo: epoch), refreshNotBefore <= now else { return }
         startRefresh(first: address)
     }
@@ -493,7 +495,7 @@ extension ClientEventLoop {
 
     /// Fetches the topology unless a request is in flight. If it is too early, wakes the event loop
     /// in time to fetch it for waiting calls.
-    func startRefresh(first: Address?) {
+    func startRefresh(first: GrepvineAddress?) {
         guard refreshCall == nil else { return }
         guard topology == nil || refreshNotBefore <= now else { return wake(at: refreshNotBefore) }
         let call = PendingCall(
@@ -503,7 +505,7 @@ extension ClientEventLoop {
         backlog.append(call)
     }
 
-    private func handleRefreshResult(_ result: Result<Response, Failure>) {
+    private func handleRefreshResult(_ result: Result<Response, GrepvineFailure>) {
         refreshCall = nil
         refreshNotBefore = topology == nil ? now : now + Self.refreshInterval
         let waiting = topologyWaiters
@@ -522,15 +524,16 @@ extension ClientEventLoop {
 
     /// Resumes the waiting calls with the old topology, or fails them if there is none.
     private func handleRefreshFailure(
-        _ waiting: [PendingCall], _ cause: String, _ code: Failure.Code
+        _ waiting: [PendingCall], _ cause: String, _ code: GrepvineFailure.Code
     ) {
         instruments?.topologyRefreshFailed(code)
         guard topology == nil else {
             backlog += waiting
             return
         }
-        let code = code == .timedOut || code == .disconnected ? Failure.Code.unreachable : code
-        for call in waiting { finish(call, Failure(code, "no topology: \(cause)")) }
+        let code =
+            code == .timedOut || code == .disconnected ? GrepvineFailure.Code.unreachable : code
+        for call in waiting { finish(call, GrepvineFailure(code, "no topology: \(cause)")) }
     }
 
     /// Installs a topology if it is newer, has other addresses or belongs to another cluster.
@@ -544,8 +547,8 @@ extension ClientEventLoop {
         }
         topology = fetched
         defaultLevels = (
-            fetched.settings.values["read-consistency"].flatMap { Consistency($0) },
-            fetched.settings.values["write-consistency"].flatMap { Consistency($0) }
+            fetched.settings.values["read-consistency"].flatMap { GrepvineConsistency($0) },
+            fetched.settings.values["write-consistency"].flatMap { GrepvineConsistency($0) }
         )
         instruments?.adopted(fetched)
         sharedTopology.withLock { $0 = fetched }

@@ -26,7 +26,7 @@ extension ClientEventLoop {
                 return false
             }
             let version = clock.next(at: SystemClock.wall())
-            var expiry: WallTime?
+            var expiry: GrepvineTime?
             switch expiration {
             case .never, .keep: break
             case .at(let time): expiry = time
@@ -63,7 +63,8 @@ extension ClientEventLoop {
     }
 
     private func startRead(
-        _ key: Key, _ level: Consistency, _ atLeast: Version?, _ call: PendingCall,
+        _ key: GrepvineKey, _ level: GrepvineConsistency, _ atLeast: GrepvineVersion?,
+        _ call: PendingCall,
         _ group: PartitionOwnerLinks
     ) -> Bool {
         let size = FrameHeader.size + ReadMessage.headerSize + key.bytes.count
@@ -81,7 +82,9 @@ extension ClientEventLoop {
     }
 
     /// Returns the order in which a read contacts the owners, or nil if too few are usable.
-    private func order(of group: PartitionOwnerLinks, taking size: Int, _ level: Consistency)
+    private func order(
+        of group: PartitionOwnerLinks, taking size: Int, _ level: GrepvineConsistency
+    )
         -> OwnerContactOrder?
     {
         let links = group.nearest.links
@@ -108,7 +111,8 @@ extension ClientEventLoop {
     /// Starts a write fan-out, but only if every owner responds. Otherwise a node must
     /// coordinate, because it keeps retrying the owners that miss the write.
     private func startWrite(
-        _ record: Record, _ level: Consistency, _ call: PendingCall, _ owners: OwnerContactOrder
+        _ record: Record, _ level: GrepvineConsistency, _ call: PendingCall,
+        _ owners: OwnerContactOrder
     ) -> Bool {
         let recordSize = record.encodedSize
         let size = FrameHeader.size + WriteMessage.size + recordSize
@@ -151,7 +155,7 @@ extension ClientEventLoop {
             && connection.output.count + size <= connection.outputLimit
     }
 
-    private func registerFanOut(_ call: PendingCall, _ key: Key, _ links: [NodeLink])
+    private func registerFanOut(_ call: PendingCall, _ key: GrepvineKey, _ links: [NodeLink])
         -> FanOutRequest
     {
         let fanOut = FanOutRequest(
@@ -189,7 +193,7 @@ extension ClientEventLoop {
 
     /// Returns whether `time` differs from the cluster time by no more than the clock skew
     /// tolerance and a twentieth of `ttl`.
-    private func isNearClusterTime(_ time: WallTime, for ttl: Duration) -> Bool {
+    private func isNearClusterTime(_ time: GrepvineTime, for ttl: Duration) -> Bool {
         guard let clusterTime else { return false }
         return abs((time - clusterTime).wholeMilliseconds)
             <= min(VersionClock.tolerance.wholeMilliseconds, ttl.wholeMilliseconds / 20)
@@ -301,7 +305,8 @@ extension ClientEventLoop {
         else { return }
         switch step {
         case .written(let acks):
-            let receipt = WriteReceipt(version: version, acks: acks, owners: fanOut.links.count)
+            let receipt = GrepvineWriteReceipt(
+                version: version, acks: acks, owners: fanOut.links.count)
             guard let call = fanOut.call.take() else { return }
             return finish(call, .init(result: .success(.written(receipt))))
         case .mayUseNewVersion: fanOut.mayUseNewVersion = true

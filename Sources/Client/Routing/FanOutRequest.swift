@@ -4,49 +4,47 @@ import GrepvineTransport
 /// A get or set that the client coordinates itself by sending it directly to the key's owners.
 /// Accessed only by the dispatcher thread.
 final class FanOutRequest {
-    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
-    // re-entry.
     /// The request ID used on every link. One ID suffices because no owner is contacted twice.
     let id: UInt64
     /// The call; nil once a write has reached its consistency level, although other owners' replies
     /// may still be pending. The caller's thread then frees the call, which is cheaper.
-    @safe @exclusivity(unchecked) var call: PendingCall?
+    @safe var call: PendingCall?
     /// The deadline and the trace context of the call.
     let deadline: Instant
     let trace: TraceContext
-    let key: Key
+    let key: GrepvineKey
     /// The connections to the key's owners, in the order in which they are contacted.
     let links: [NodeLink]
     /// The epoch in which those owners were chosen. Every request carries it, even after the
     /// client has adopted a later one (rule M1).
     let epoch: UInt64
     /// Exactly one of `read` and `write` is set.
-    @safe @exclusivity(unchecked) var read: LazyReadCoordinator?
-    @safe @exclusivity(unchecked) var write: LazyWriteCoordinator?
+    @safe var read: LazyReadCoordinator?
+    @safe var write: LazyWriteCoordinator?
     /// One bit per index of `links`, set while that owner's reply is pending.
-    @safe @exclusivity(unchecked) private var pendingMask: UInt64 = 0
+    @safe private var pendingMask: UInt64 = 0
     /// One bit per index of `links`, set if the value was requested from that owner.
-    @safe @exclusivity(unchecked) private var valueMask: UInt64 = 0
+    @safe private var valueMask: UInt64 = 0
     /// When the read started, for latency samples; nil once it was hedged or a replica timed out.
-    @safe @exclusivity(unchecked) var startedAt: Instant?
+    @safe var startedAt: Instant?
     /// The time at which a read is hedged to one more owner (rule R3).
-    @safe @exclusivity(unchecked) var hedgeAt = Instant.distantFuture
+    @safe var hedgeAt = Instant.distantFuture
     /// The time after which owners that have not replied are considered unresponsive.
-    @safe @exclusivity(unchecked) var ownerDeadline: Instant
+    @safe var ownerDeadline: Instant
     /// The lowest ID of the fan-outs that were sent together with this one.
-    @safe @exclusivity(unchecked) fileprivate(set) var group: UInt64 = 0
+    @safe fileprivate(set) var group: UInt64 = 0
     /// True if a retry may give the write a new version, because no QUORUM read can ever find the
     /// current one.
     var mayUseNewVersion = false
     /// False if the requests need frames of their own.
-    @safe @exclusivity(unchecked) var mayBatch: Bool
+    @safe var mayBatch: Bool
     /// The number of owners contacted so far, which form a prefix of `links`.
-    @safe @exclusivity(unchecked) private(set) var sentCount = 0
+    @safe private(set) var sentCount = 0
 
     static let maxOwners = UInt64.bitWidth
 
     init(
-        _ id: UInt64, _ call: PendingCall, _ key: Key, _ links: [NodeLink], epoch: UInt64,
+        _ id: UInt64, _ call: PendingCall, _ key: GrepvineKey, _ links: [NodeLink], epoch: UInt64,
         ownerDeadline: Instant
     ) {
         self.epoch = epoch

@@ -10,24 +10,25 @@ struct LazyReadCoordinator {
     enum Step: Equatable {
         case wait
         case send([ReadCoordinator.ReplicaRequest])
-        case finish(Entry?)
+        case finish(GrepvineEntry?)
         /// A node must coordinate the read.
         case fallBack
     }
 
     /// The number of owners that are contacted at first. The first of them is asked for the value.
     let initialRequests: Int
-    private let key: Key
+    private let key: GrepvineKey
     private let owners: [NodeID]
-    private let level: Consistency
+    private let level: GrepvineConsistency
     /// One bit per index of `owners`, set if that owner has reported `version`.
     private var agreeing: UInt64 = 0
-    private var version = Version.zero
+    private var version = GrepvineVersion.zero
     private var record: Record?
     /// The coordinator, once it exists. The array keeps that large value out of line.
     private var general: [ReadCoordinator] = []
 
-    init(_ key: Key, owners: [NodeID], level: Consistency, atLeast: Version) {
+    init(_ key: GrepvineKey, owners: [NodeID], level: GrepvineConsistency, atLeast: GrepvineVersion)
+    {
         (self.key, self.owners, self.level) = (key, owners, level)
         initialRequests = level.repliesNeeded(of: owners.count)
         if atLeast != .zero { createCoordinator(atLeast: atLeast) }
@@ -42,7 +43,8 @@ struct LazyReadCoordinator {
         version = reply.version
         if index == 0 { record = reply.record }
         guard agreeing.nonzeroBitCount == initialRequests else { return .wait }
-        return .finish(record.map { Entry($0, mayBeStale: level == .one && owners.count > 1) })
+        return .finish(
+            record.map { GrepvineEntry($0, mayBeStale: level == .one && owners.count > 1) })
     }
 
     /// Records that the owner at `index` cannot reply.
@@ -67,7 +69,7 @@ struct LazyReadCoordinator {
     }
 
     /// Returns the key of the record that the owner at `index` was asked for, if any.
-    private func askedKey(_ index: Int) -> Key? { index == 0 ? key : nil }
+    private func askedKey(_ index: Int) -> GrepvineKey? { index == 0 ? key : nil }
 
     @inline(never)
     private mutating func decide(_ reply: ReplicaReadReply, at index: Int) -> Step {
@@ -77,7 +79,7 @@ struct LazyReadCoordinator {
     }
 
     @inline(never)
-    private mutating func createCoordinator(atLeast: Version = .zero) {
+    private mutating func createCoordinator(atLeast: GrepvineVersion = .zero) {
         guard general.isEmpty else { return }
         var coordinator = ReadCoordinator(owners: owners, level: level, atLeast: atLeast)
         _ = coordinator.start()
@@ -104,7 +106,7 @@ struct LazyReadCoordinator {
     }
 }
 
-extension Entry {
+extension GrepvineEntry {
     fileprivate init(_ record: Record, mayBeStale: Bool) {
         self.init(
             value: record.value, contentType: record.contentType, version: record.version,

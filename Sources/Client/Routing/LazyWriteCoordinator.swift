@@ -22,15 +22,15 @@ struct LazyWriteCoordinator {
         }
     }
 
-    let version: Version
+    let version: GrepvineVersion
     private let owners: [NodeID]
-    private let level: Consistency
+    private let level: GrepvineConsistency
     /// One bit per index of `owners`, set if that owner accepted before the coordinator existed.
     private var accepting: UInt64 = 0
     /// The coordinator, once it exists. The array keeps that large value out of line.
     private var general: [WriteCoordinator] = []
 
-    init(owners: [NodeID], level: Consistency, version: Version) {
+    init(owners: [NodeID], level: GrepvineConsistency, version: GrepvineVersion) {
         (self.owners, self.level, self.version) = (owners, level, version)
     }
 

@@ -12,22 +12,22 @@ import Synchronization
         /// An owner of the partition, or any node when no owner can be reached.
         case owner(Partition)
         /// Any node, preferring `first` if it is given.
-        case anyNode(first: Address?)
-        case node(Address)
+        case anyNode(first: GrepvineAddress?)
+        case node(GrepvineAddress)
         /// Only the connection with this token, on which a stream was opened.
         case connection(UInt64)
 
         /// The node at `address`, or any node if it is nil.
-        init(_ address: Address?) { self = address.map(Self.node) ?? .anyNode(first: nil) }
+        init(_ address: GrepvineAddress?) { self = address.map(Self.node) ?? .anyNode(first: nil) }
     }
 
     /// The result of a call, with the connection and cluster time at which it arrived.
     struct Reply: Sendable {
-        var result: Result<Response, Failure>
+        var result: Result<Response, GrepvineFailure>
         /// The token of the connection that delivered the reply, or 0 if there is none.
         var connection: UInt64 = 0
         /// The cluster time at completion; nil if no node has replied yet.
-        var time: WallTime?
+        var time: GrepvineTime?
 
         /// Returns the response. Throws the failure, or `CancellationError` if the call ended
         /// because the current task was cancelled.
@@ -50,7 +50,7 @@ import Synchronization
 
     /// The request to send. A retried write reuses the version of an attempt that may have been
     /// applied (rule W4), until that attempt turns out to have had no effect.
-    @safe @exclusivity(unchecked) private(set) var request: Request
+    @safe private(set) var request: Request
     /// True if the client, not the application, made the write reuse an earlier attempt's version.
     private(set) var isAutomaticRetry = false
     let target: Target
@@ -62,35 +62,35 @@ import Synchronization
     /// `maxInFlight`.
     let isInternal: Bool
     private let handover = Atomic<UInt8>(0)
-    @safe @exclusivity(unchecked) private var result: Reply?
-    @safe @exclusivity(unchecked) private var waiter: UnsafeContinuation<Void, Never>?
+    @safe private var result: Reply?
+    @safe private var waiter: UnsafeContinuation<Void, Never>?
     private let cancelled = Atomic(false)
     /// The operation that made the call, if the client has hooks. It is set before submission.
-    @safe @exclusivity(unchecked) var operation: ObservedOperation?
+    @safe var operation: ObservedOperation?
     /// Whether the call fails at once during an outage, because its caller has a fallback. It
     /// is set before submission.
-    @safe @exclusivity(unchecked) var failsFast = false
+    @safe var failsFast = false
     /// Whether the call is a command that changes nothing. A client has no command table,
     /// so the caller sets this before submission.
-    @safe @exclusivity(unchecked) var isReadOnlyCommand = false
+    @safe var isReadOnlyCommand = false
 
     // Accessed only by the dispatcher thread.
-    @safe @exclusivity(unchecked) var stage = Stage.unrouted
-    @safe @exclusivity(unchecked) private(set) var isFinished = false
+    @safe var stage = Stage.unrouted
+    @safe private(set) var isFinished = false
     /// Nil until an attempt fails, which keeps most calls small.
-    @safe @exclusivity(unchecked) private var attempts: FailedAttempts?
+    @safe private var attempts: FailedAttempts?
     /// Whether the client may still send this call directly to the replicas and count the quorum.
-    @safe @exclusivity(unchecked) var mayFanOut = true
+    @safe var mayFanOut = true
     /// The timestamp of an earlier attempt that an owner may have stored. The next attempt must use
     /// a higher one.
     var timestampFloor: HybridTimestamp?
     /// The number of times the request has been written to a connection.
-    @safe @exclusivity(unchecked) var sendCount = 0
+    @safe var sendCount = 0
 
     private final class FailedAttempts {
-        var tried: [Address] = []
-        var connectionFailures: [Failure] = []
-        var lastFailure: Failure?
+        var tried: [GrepvineAddress] = []
+        var connectionFailures: [GrepvineFailure] = []
+        var lastFailure: GrepvineFailure?
     }
 
     /// The stage that a call has reached in the dispatcher.
@@ -161,19 +161,19 @@ import Synchronization
 extension PendingCall {
     /// The nodes that this call has tried and must not try again. A feed's reader sets them before
     /// it submits the call that opens a stream, and afterwards finds the stream's node at the end.
-    var tried: [Address] {
+    var tried: [GrepvineAddress] {
         get { attempts?.tried ?? [] }
         set { failedAttempts().tried = newValue }
     }
 
     /// The connection failures of the tried nodes that could not be reached.
-    var connectionFailures: [Failure] {
+    var connectionFailures: [GrepvineFailure] {
         get { attempts?.connectionFailures ?? [] }
         set { failedAttempts().connectionFailures = newValue }
     }
 
     /// The most recent failure, which is reported if no attempts remain.
-    var lastFailure: Failure? {
+    var lastFailure: GrepvineFailure? {
         get { attempts?.lastFailure }
         set { failedAttempts().lastFailure = newValue }
     }
@@ -194,7 +194,7 @@ extension PendingCall {
 
     /// Turns a `set` into an idempotent retry of the attempt with this version. Has no effect on
     /// other requests, or on a `set` that is already a retry.
-    func pinVersion(_ version: Version) {
+    func pinVersion(_ version: GrepvineVersion) {
         guard
             case .set(let key, let value, let type, let expiration, let level, nil) = request
         else { return }
@@ -215,7 +215,7 @@ extension PendingCall {
     }
 
     /// Changes the consistency level of a read or write.
-    func setLevel(_ level: Consistency) {
+    func setLevel(_ level: GrepvineConsistency) {
         switch request {
         case .get(let key, _, let atLeast): request = .get(key, level, atLeast: atLeast)
         case .set(let key, let value, let type, let expiration, _, let version):

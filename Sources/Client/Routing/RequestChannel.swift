@@ -3,11 +3,11 @@ package import GrepvineDistCore
 /// A sequence of untyped requests, for a state machine that also runs inside a node. Each request
 /// goes to an owner of its key, to the connection of the open stream, or else to any node.
 package struct RequestChannel: Sendable {
-    private let client: Client
+    private let client: GrepvineClient
     /// The request that closes the open stream, and the token of its connection.
     private var stream: (cancel: Request, connection: UInt64)?
 
-    package init(_ client: Client) { self.client = client }
+    package init(_ client: GrepvineClient) { self.client = client }
 
     /// Sends a request and returns the response, which is a failure if the call fails.
     package mutating func send(_ request: Request) async -> Response {
@@ -19,7 +19,7 @@ package struct RequestChannel: Sendable {
             return response
         } catch {
             close()
-            return .failure(Failure(callError: error))
+            return .failure(GrepvineFailure(callError: error))
         }
     }
 

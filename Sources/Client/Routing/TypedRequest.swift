@@ -15,7 +15,7 @@ struct TypedRequest<Output: Sendable>: Sendable {
     ///
     /// - Throws: `badResponse` if the response is of another kind. A write may then have been
     ///   applied.
-    func output(in response: Response) throws(Failure) -> Output {
+    func output(in response: Response) throws(GrepvineFailure) -> Output {
         guard let value = extract(response) else { throw .unexpectedResponse(to: request) }
         return value
     }
@@ -39,18 +39,18 @@ struct TypedCall<Output: Sendable>: Sendable {
     @inline(never)
     func takeOutput() throws -> Output {
         guard let value = extract(try call.takeReply().response()) else {
-            throw Failure.unexpectedResponse(to: call.request)
+            throw GrepvineFailure.unexpectedResponse(to: call.request)
         }
         return value
     }
 }
 
-extension Failure {
-    fileprivate static func unexpectedResponse(to request: Request) -> Failure {
+extension GrepvineFailure {
+    fileprivate static func unexpectedResponse(to request: Request) -> GrepvineFailure {
         request.isRead ? unexpectedResponse : unexpectedResponse.indefinite
     }
 
-    static let unexpectedResponse = Failure(
+    static let unexpectedResponse = GrepvineFailure(
         .badResponse, "the node's response does not match the request")
 }
 
@@ -62,10 +62,10 @@ extension TypedRequest<PrefixStatistics> {
     }
 }
 
-extension TypedRequest<Entry?> {
+extension TypedRequest<GrepvineEntry?> {
     @inline(__always)
     static func entry(
-        of key: Key, _ level: Consistency?, atLeast: Version? = nil
+        of key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion? = nil
     ) -> Self {
         Self(.get(key, level, atLeast: atLeast)) {
             if case .entry(let entry) = $0 { .some(entry) } else { nil }
@@ -73,7 +73,7 @@ extension TypedRequest<Entry?> {
     }
 
     /// A read at QUORUM whose result the near cache may store.
-    static func trackedEntry(of key: Key, atLeast: Version?) -> Self {
+    static func trackedEntry(of key: GrepvineKey, atLeast: GrepvineVersion?) -> Self {
         Self(.trackedGet(key, atLeast: atLeast)) {
             switch $0 {
             case .entry(let entry), .tracked(let entry): .some(entry)
@@ -83,7 +83,7 @@ extension TypedRequest<Entry?> {
     }
 }
 
-extension TypedRequest<WriteReceipt> {
+extension TypedRequest<GrepvineWriteReceipt> {
     /// Wraps a set, delete or expire request, whose result is a write receipt.
     @inline(__always)
     static func receipt(for request: Request) -> Self {
@@ -91,8 +91,8 @@ extension TypedRequest<WriteReceipt> {
     }
 }
 
-extension TypedRequest<(reply: CommandReply, version: Version)> {
-    static func outcome(of command: AtomicCommand, on key: Key) -> Self {
+extension TypedRequest<(reply: CommandReply, version: GrepvineVersion)> {
+    static func outcome(of command: AtomicCommand, on key: GrepvineKey) -> Self {
         Self(.atomic(key, command)) {
             if case .atomic(let reply, let version) = $0 { (reply, version) } else { nil }
         }

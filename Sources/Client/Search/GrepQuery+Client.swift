@@ -22,16 +22,16 @@ extension GrepHit.Line {
     }
 }
 
-extension Key {
+extension GrepvineKey {
     /// The key decoded as UTF-8, or nil if it is not valid UTF-8.
     public var text: String? { String(validating: bytes, as: UTF8.self) }
 }
 
 extension GrepSummary {
     /// Throws the failure that corresponds to the first reason for incomplete results, if any.
-    func checkComplete() throws(Failure) {
+    func checkComplete() throws(GrepvineFailure) {
         guard !isComplete else { return }
-        let code: Failure.Code =
+        let code: GrepvineFailure.Code =
             switch IncompleteReason.allCases.first(where: reasons.contains) {
             case .unreachable?, nil: .unavailable
             case .deadline?: .timedOut
@@ -40,7 +40,7 @@ extension GrepSummary {
             case .stale?: .stale
             case .unreadable?: .badValue
             }
-        throw Failure(code, "the results are incomplete: \(gapDescription)")
+        throw GrepvineFailure(code, "the results are incomplete: \(gapDescription)")
     }
 
     var gapDescription: String {

@@ -9,7 +9,7 @@ public enum GrepEvent: Hashable, Sendable {
     case summary(GrepSummary)
 }
 
-extension Client {
+extension GrepvineClient {
     /// Searches the documents of the whole cluster and streams the hits in the query's order.
     ///
     /// Nothing is sent until iteration starts. Leaving the loop early stops the search on every
@@ -50,11 +50,11 @@ public struct GrepStream: AsyncSequence, Sendable {
     /// A hit or the final summary.
     public typealias Element = GrepEvent
 
-    let client: Client
+    let client: GrepvineClient
     var query: GrepQuery
     let timeout: Duration
     /// The session that supplies minimum versions for the query and records the hits, if any.
-    var session: Session?
+    var session: GrepvineSession?
 
     /// Creates an iterator. Each iterator runs the query again.
     public func makeAsyncIterator() -> Iterator {
@@ -127,10 +127,10 @@ private final class GrepExecution {
         case ended
     }
 
-    private let client: Client
+    private let client: GrepvineClient
     private let query: GrepQuery
     private let timeout: Duration
-    private let session: Session?
+    private let session: GrepvineSession?
     private var state = State.unopened
     private var hits = HitList()
     private var next = 0
@@ -140,7 +140,7 @@ private final class GrepExecution {
     /// The stream number on the node and the token of its connection, while the stream is open.
     private var stream: (number: UInt64, connection: UInt64)?
 
-    init(client: Client, query: GrepQuery, timeout: Duration, session: Session?) {
+    init(client: GrepvineClient, query: GrepQuery, timeout: Duration, session: GrepvineSession?) {
         self.client = client
         self.query = query
         self.timeout = timeout
@@ -202,7 +202,7 @@ private final class GrepExecution {
 
     private func handleBatch(_ reply: PendingCall.Reply) throws {
         guard case .hits(let batch) = try reply.response() else {
-            throw Failure.unexpectedResponse
+            throw GrepvineFailure.unexpectedResponse
         }
         (hits, next, summary) = (batch.hits, 0, batch.summary)
         guard batch.summary == nil else {

@@ -2,7 +2,7 @@ public import GrepvineDistCore
 import GrepvineTransport
 
 /// Reading and deleting whatever matches a query.
-extension Client {
+extension GrepvineClient {
     /// Returns the keys that match a query, with their values decoded from JSON.
     ///
     /// The keys are found first, and their values are read as iteration needs them. A value that
@@ -40,22 +40,22 @@ extension Client {
                 var repliedAt = SystemClock.instant()
                 while !job.isFinished {
                     try await Task.sleep(for: .milliseconds(100))
-                    do throws(Failure) {
+                    do throws(GrepvineFailure) {
                         job = try await self.job(.show(id)).job
                         repliedAt = SystemClock.instant()
                     } catch {
                         let silence = SystemClock.instant() - repliedAt
                         if error.isRetryable, silence < configuration.grepTimeout { continue }
-                        throw Failure(error.code, cause: error.cause, outcome: .partial)
+                        throw GrepvineFailure(error.code, cause: error.cause, outcome: .partial)
                     }
                 }
             } catch  where Task.isCancelled {
                 _ = try? await Task { try await jobs(.cancel(id)) }.value
                 throw CancellationError()
-            } catch let failure as Failure
+            } catch let failure as GrepvineFailure
                 where failure.code == .timedOut || failure.code == .disconnected
             {
-                throw Failure(failure.code, cause: failure.cause, outcome: .partial)
+                throw GrepvineFailure(failure.code, cause: failure.cause, outcome: .partial)
             }
             if let failure = job.shortfall { throw failure }
             return job.counts.applied
@@ -70,7 +70,7 @@ extension Client {
     @discardableResult
     public func delete(withPrefix prefix: some GrepvineKeyConvertible) async throws -> Int {
         guard !prefix.grepvineKey.bytes.isEmpty else {
-            throw Failure(.badRequest, "the prefix is empty; nothing was sent")
+            throw GrepvineFailure(.badRequest, "the prefix is empty; nothing was sent")
         }
         var query = GrepQuery.listingKeys(withPrefix: prefix.grepvineKey.bytes)
         (query.consistency, query.maxReplyBytes) = (.quorum, 16 << 20)
@@ -84,8 +84,8 @@ extension Client {
                     try result.throwIfFailed()
                     try pager.gaps.checkComplete()
                 }
-            } catch let failure as Failure where count > 0 {
-                throw Failure(failure.code, cause: failure.cause, outcome: .partial)
+            } catch let failure as GrepvineFailure where count > 0 {
+                throw GrepvineFailure(failure.code, cause: failure.cause, outcome: .partial)
             }
             return count
         }
@@ -94,8 +94,8 @@ extension Client {
 
 extension Job {
     /// Why a finished deletion may have left keys that match; nil if it has not.
-    fileprivate var shortfall: Failure? {
-        let (code, cause): (Failure.Code, String)
+    fileprivate var shortfall: GrepvineFailure? {
+        let (code, cause): (GrepvineFailure.Code, String)
         if state != .completed {
             let detail = errors.last.map { ": \($0.message)" } ?? ""
             (code, cause) = (.unavailable, "job \(id) has ended as \(state.rawValue)\(detail)")
@@ -106,7 +106,7 @@ extension Job {
         } else {
             return nil
         }
-        return Failure(code, cause: cause, outcome: .partial)
+        return GrepvineFailure(code, cause: cause, outcome: .partial)
     }
 }
 
@@ -114,18 +114,18 @@ extension Job {
 struct ValueStream<Value: Decodable & Sendable, Element>: AsyncSequence, AsyncIteratorProtocol,
     Sendable
 {
-    private let client: Client
-    private let level: Consistency?
-    private let element: @Sendable (Key, Value) throws(GrepvineFailure) -> Element
-    private var keys: KeyStream<Key>
+    private let client: GrepvineClient
+    private let level: GrepvineConsistency?
+    private let element: @Sendable (GrepvineKey, Value) throws(GrepvineFailure) -> Element
+    private var keys: KeyStream<GrepvineKey>
     private var remaining: Int
-    private var page: ArraySlice<(Key, Entry)> = []
+    private var page: ArraySlice<(GrepvineKey, GrepvineEntry)> = []
 
     private static var pageSize: Int { 128 }
 
     init(
-        _ client: Client, _ query: GrepQuery,
-        element: @escaping @Sendable (Key, Value) throws(GrepvineFailure) -> Element
+        _ client: GrepvineClient, _ query: GrepQuery,
+        element: @escaping @Sendable (GrepvineKey, Value) throws(GrepvineFailure) -> Element
     ) {
         var search = query
         if search.output != .keysWithoutMatch { search.output = .keys }
@@ -141,7 +141,7 @@ struct ValueStream<Value: Decodable & Sendable, Element>: AsyncSequence, AsyncIt
     mutating func next(isolation actor: isolated (any Actor)?) async throws -> Element? {
         do {
             while page.isEmpty {
-                var next: [Key] = []
+                var next: [GrepvineKey] = []
                 while next.count < Swift.min(Self.pageSize, remaining),
                     let key = try await keys.next(isolation: actor)
                 {

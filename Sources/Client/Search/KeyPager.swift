@@ -19,8 +19,10 @@ package struct KeyPager: Sendable {
 
     /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted
     /// meanwhile.
-    package mutating func next(_ client: Client, timeout: Duration? = nil) async throws -> [Key] {
-        var keys: [Key] = []
+    package mutating func next(_ client: GrepvineClient, timeout: Duration? = nil) async throws
+        -> [GrepvineKey]
+    {
+        var keys: [GrepvineKey] = []
         isFinished = true
         for try await event in client.grep(query, timeout: timeout) {
             switch event {

@@ -1,6 +1,6 @@
 public import GrepvineDistCore
 
-extension Client {
+extension GrepvineClient {
     /// Lists the keys that begin with a prefix, in the order of their bytes.
     ///
     /// The keys are fetched in pages as iteration needs them, so the listing is not a snapshot. It
@@ -27,17 +27,17 @@ extension Client {
 
 /// A sequence with one element for each key of a query whose output is keys.
 struct KeyStream<Element>: AsyncSequence, AsyncIteratorProtocol, Sendable {
-    private let client: Client
+    private let client: GrepvineClient
     private let timeout: Duration?
-    private let element: @Sendable (Key) throws(GrepvineFailure) -> Element
+    private let element: @Sendable (GrepvineKey) throws(GrepvineFailure) -> Element
     /// The remaining pages; nil after the last one or an error.
     private var pager: KeyPager?
-    private var page: ArraySlice<Key> = []
+    private var page: ArraySlice<GrepvineKey> = []
 
     init(
-        _ client: Client, _ query: GrepQuery, _ consistency: GrepQuery.Consistency,
+        _ client: GrepvineClient, _ query: GrepQuery, _ consistency: GrepQuery.Consistency,
         _ timeout: Duration?,
-        element: @escaping @Sendable (Key) throws(GrepvineFailure) -> Element
+        element: @escaping @Sendable (GrepvineKey) throws(GrepvineFailure) -> Element
     ) {
         var query = query
         query.consistency = consistency

@@ -20,7 +20,7 @@ extension TransactionContext {
     /// Returns the keys that match a pattern and that the named command may show to the caller.
     mutating func visibleKeys(
         matching pattern: [UInt8], to command: String
-    ) throws(CommandFailure) -> [Key] {
+    ) throws(CommandFailure) -> [GrepvineKey] {
         try withListing(matching: pattern, for: command) { $0.keys }
     }
 

@@ -9,13 +9,13 @@ package final class ChunkCache: @unchecked Sendable {
 
     /// The total size of the chunks that the reader has returned, in bytes.
     package private(set) var bytesRead = 0
-    private var texts: [Key: [UInt8]] = [:]
-    private var missing: Set<Key> = []
+    private var texts: [GrepvineKey: [UInt8]] = [:]
+    private var missing: Set<GrepvineKey> = []
     private var read: Reader?
 
     /// - Parameter read: The source of the chunks that are not in `texts`.
     package init(_ texts: [[UInt8]: [UInt8]] = [:], read: Reader? = nil) {
-        for (name, text) in texts { self.texts[Key(name)] = text }
+        for (name, text) in texts { self.texts[GrepvineKey(name)] = text }
         self.read = read
     }
 
@@ -31,15 +31,15 @@ package final class ChunkCache: @unchecked Sendable {
     /// Returns the lines of a chunk, or records that it is missing and returns nil.
     package func require(_ name: [UInt8]) -> [UInt8]? {
         if let text = text(of: name) { return text }
-        missing.insert(Key(name))
+        missing.insert(GrepvineKey(name))
         return nil
     }
 
     func text(of name: [UInt8]) -> [UInt8]? {
-        if let text = texts[Key(name)] { return text }
+        if let text = texts[GrepvineKey(name)] { return text }
         guard let text = read?(name) else { return nil }
         bytesRead += text.count
-        texts[Key(name)] = text
+        texts[GrepvineKey(name)] = text
         return text
     }
 
@@ -54,10 +54,10 @@ package final class ChunkCache: @unchecked Sendable {
         guard !missing.isEmpty else { return [] }
         var names = missing.sorted().map { $0.bytes }
         guard texts.count > 2, let listed = root.map({ RootRecord.chunkNames(in: $0.bytes) }),
-            let first = listed.firstIndex(where: { missing.contains(Key($0)) })
+            let first = listed.firstIndex(where: { missing.contains(GrepvineKey($0)) })
         else { return names }
         let others = listed.indices.filter {
-            texts[Key(listed[$0])] == nil && !missing.contains(Key(listed[$0]))
+            texts[GrepvineKey(listed[$0])] == nil && !missing.contains(GrepvineKey(listed[$0]))
         }
         let nearest = others.sorted { (abs($0 - first), $0) < (abs($1 - first), $1) }
         names += nearest.prefix(texts.count).map { listed[$0] }
@@ -88,7 +88,7 @@ struct LoadedChunks {
 /// The inputs of an operation on a list, hash, set or sorted set, other than its elements.
 struct CollectionContext: Sendable {
     let chunks: ChunkCache?
-    let now: WallTime
+    let now: GrepvineTime
     let maxElementSize: Int
     let maxLoadSize: Int
     /// The size in bytes of a long list's chunks; nil if the collection cannot be chunked.

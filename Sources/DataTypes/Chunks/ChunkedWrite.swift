@@ -5,9 +5,9 @@ package import GrepvineDistCore
 package struct ChunkedWrite {
     /// A chunk that has not been stored yet, with its key.
     package struct NewChunk {
-        package let key: Key
+        package let key: GrepvineKey
         package let text: [UInt8]
-        package let contentType: ContentType
+        package let contentType: GrepvineContentType
         /// The name of the stored chunk of which this one is a changed copy, if that is known.
         package let origin: [UInt8]?
     }
@@ -17,7 +17,7 @@ package struct ChunkedWrite {
 
     package private(set) var value: StoredValue
     package private(set) var chunks: [NewChunk] = []
-    private let key: Key
+    private let key: GrepvineKey
     /// The start of every name: a hash of the version, which no other write of the key has.
     private let namePrefix: [UInt8]
 
@@ -27,7 +27,9 @@ package struct ChunkedWrite {
     /// - Parameters:
     ///   - version: The version of the root record, from which chunk names are derived.
     ///   - size: The chunk size for the longest lists, in bytes.
-    package init?(_ value: StoredValue, of key: Key, under version: Version, size: Int) {
+    package init?(
+        _ value: StoredValue, of key: GrepvineKey, under version: GrepvineVersion, size: Int
+    ) {
         let type = value.contentType
         // A stream also moves its pending entries into chunks, from a smaller size.
         let minSize = type == .stream ? size / 4 : Self.maxUnchunkedSize(size)
@@ -50,7 +52,7 @@ package struct ChunkedWrite {
     }
 
     /// Adds a chunk and returns its name.
-    mutating func add(_ text: [UInt8], _ type: ContentType, origin: [UInt8]?) -> [UInt8] {
+    mutating func add(_ text: [UInt8], _ type: GrepvineContentType, origin: [UInt8]?) -> [UInt8] {
         let name = namePrefix + String(chunks.count, radix: 36).utf8
         let key = InternalKey.chunk(name, of: key)
         chunks.append(NewChunk(key: key, text: text, contentType: type, origin: origin))

@@ -24,12 +24,12 @@ package struct CollectionUpload: Sendable {
     /// The maximum number of elements in a part, which bounds the time that the node spends on it.
     private static let maxElementsPerPart = 1 << 17
 
-    private let type: ContentType
-    private let expiry: WallTime?
+    private let type: GrepvineContentType
+    private let expiry: GrepvineTime?
     private var parts: [(action: Action, text: ArraySlice<UInt8>)]
 
     /// - Parameter partSize: The size of a part in bytes, which only a single element can exceed.
-    package init(_ value: StoredValue, to key: Key, partSize: Int) {
+    package init(_ value: StoredValue, to key: GrepvineKey, partSize: Int) {
         (type, expiry) = (value.contentType, value.expiry)
         let text = value.bytes
         var slices = AtomicCommand.Context.allowsChunks(key) ? Self.split(text, to: partSize) : []
@@ -80,7 +80,7 @@ extension AtomicCommand {
     /// Applies one part of a `CollectionUpload`: `ACTION TYPE CHECKPOINT EXPIRY TEXT`.
     static let uploadHandler: Handler = { (value, arguments, context) throws(CommandFailure) in
         let text = try arguments[5]
-        let type = ContentType(rawValue: UInt8(clamping: try arguments.integer(2)))
+        let type = GrepvineContentType(rawValue: UInt8(clamping: try arguments.integer(2)))
         guard [.list, .hash, .set, .sortedSet, .stream].contains(type),
             text.last == CollectionTextCodec.lineFeed,
             let action = CollectionUpload.Action(
@@ -102,7 +102,7 @@ extension AtomicCommand {
         switch try arguments.option(4) {
         case "": value?.expiry = nil
         case "UNFINISHED": value?.expiry = context.now + CollectionUpload.timeToLive
-        default: value?.expiry = WallTime(milliseconds: try arguments.integer(4))
+        default: value?.expiry = GrepvineTime(milliseconds: try arguments.integer(4))
         }
         let checkpoint = value?.uploadCheckpoint ?? 0
         if let expiry = value?.expiry, expiry <= context.now { value = nil }

@@ -4,8 +4,8 @@ package import GrepvineDistCore
 /// split into chunks when it is written, so the limit applies to what cannot be split: an element.
 extension StoredValue {
     /// Explains why a node with this maximum value size cannot store the value; nil if it can.
-    package func sizeError(under key: Key, maxValueSize: Int) -> String? {
-        let now = WallTime(milliseconds: 0)
+    package func sizeError(under key: GrepvineKey, maxValueSize: Int) -> String? {
+        let now = GrepvineTime(milliseconds: 0)
         do throws(CommandFailure) {
             try checkSize(AtomicCommand.Context(now: now, maxValueSize: maxValueSize).on(key))
             return nil
@@ -93,7 +93,7 @@ extension AtomicCommand.Context {
     private static let maxChunkedKeyLength = 65_400
 
     /// Returns the context for a command on `key`.
-    package func on(_ key: Key) -> Self {
+    package func on(_ key: GrepvineKey) -> Self {
         var context = self
         context.key = key.bytes
         context.allowsChunks = Self.allowsChunks(key)
@@ -102,5 +102,5 @@ extension AtomicCommand.Context {
         return context
     }
 
-    static func allowsChunks(_ key: Key) -> Bool { key.bytes.count <= maxChunkedKeyLength }
+    static func allowsChunks(_ key: GrepvineKey) -> Bool { key.bytes.count <= maxChunkedKeyLength }
 }

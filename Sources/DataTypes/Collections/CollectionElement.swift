@@ -8,9 +8,9 @@ struct CollectionElement: Hashable, Sendable {
     var name: [UInt8]
     var value: [UInt8]?
     /// The expiry time of a hash field, if it has one.
-    var expiry: WallTime?
+    var expiry: GrepvineTime?
 
-    init(_ name: [UInt8], _ value: [UInt8]? = nil, expiry: WallTime? = nil) {
+    init(_ name: [UInt8], _ value: [UInt8]? = nil, expiry: GrepvineTime? = nil) {
         self.name = name
         self.value = value
         self.expiry = expiry
@@ -93,7 +93,7 @@ enum CollectionTextCodec {
             switch number {
             case 0: element.name = part
             case 1: element.value = part
-            case 2: element.expiry = Int64(decimal: part).map { WallTime(milliseconds: $0) }
+            case 2: element.expiry = Int64(decimal: part).map { GrepvineTime(milliseconds: $0) }
             default: break
             }
             let isLast = index == text.endIndex || text[index] == lineFeed
@@ -126,7 +126,7 @@ enum CollectionTextCodec {
 
 extension AtomicCommand {
     /// Implements HSCAN, SSCAN and ZSCAN.
-    static func scan(_ type: ContentType) -> Handler {
+    static func scan(_ type: GrepvineContentType) -> Handler {
         { (value, arguments, context) throws(CommandFailure) in
             let table = try TableValue(value, type, context)
             guard let cursor = UInt64(exactly: try arguments.integer(1)) else {
@@ -159,7 +159,7 @@ extension AtomicCommand {
 
     /// Implements HRANDFIELD, SRANDMEMBER and ZRANDMEMBER, which take `[COUNT [WITHVALUES |
     /// WITHSCORES]]`.
-    static func randomElements(_ type: ContentType) -> Handler {
+    static func randomElements(_ type: GrepvineContentType) -> Handler {
         { (value, arguments, context) throws(CommandFailure) in
             let table = try TableValue(value, type, context)
             let count = arguments.count > 1 ? try randomCount(arguments) : 1

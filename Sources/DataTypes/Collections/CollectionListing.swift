@@ -16,7 +16,7 @@ package enum CollectionListing: Sendable {
     }
 
     /// The type of the collection that the command lists.
-    package var contentType: ContentType { self == .members ? .set : .hash }
+    package var contentType: GrepvineContentType { self == .members ? .set : .hash }
 
     /// Returns the number of elements; nil if the text has to be decoded.
     package func elementCount(in text: Span<UInt8>) -> Int? {

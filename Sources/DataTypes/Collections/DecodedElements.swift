@@ -30,7 +30,7 @@ package struct DecodedElements {
     /// Decodes complete lines of a collection of the unchunked type `type`.
     ///
     /// - Parameter time: If given, hash fields that have expired by then are left out.
-    package init(_ lines: [UInt8], of type: ContentType, at time: WallTime? = nil) {
+    package init(_ lines: [UInt8], of type: GrepvineContentType, at time: GrepvineTime? = nil) {
         text.reserveCapacity(lines.count)
         var (offset, line) = (0, 0)
         while offset < lines.count {
@@ -59,7 +59,9 @@ package struct DecodedElements {
     }
 
     /// Returns the possible readings of one record, which may be a chunk or a root.
-    package static func readings(of value: [UInt8], _ type: ContentType) -> [DecodedElements] {
+    package static func readings(of value: [UInt8], _ type: GrepvineContentType)
+        -> [DecodedElements]
+    {
         guard type == .chunk else {
             return type.isChunkedTable ? [] : [Self(value, of: type.unchunked)]
         }
@@ -72,8 +74,8 @@ package struct DecodedElements {
     /// Decodes the line at `index` and advances `index` to its line feed. Returns the element's
     /// expiry time, if it has one.
     private mutating func appendElement(
-        of lines: [UInt8], at index: inout Int, _ type: ContentType
-    ) -> WallTime? {
+        of lines: [UInt8], at index: inout Int, _ type: GrepvineContentType
+    ) -> GrepvineTime? {
         columns.append(Self.appendColumn(of: lines, at: &index, to: &text))
         guard Self.skipTab(in: lines, at: &index) else { return nil }
         if type == .stream {
@@ -85,7 +87,7 @@ package struct DecodedElements {
         guard Self.skipTab(in: lines, at: &index) else { return nil }
         let expiry = Int64(decimal: Self.column(of: lines, at: &index))
         while index < lines.count, lines[index] != Self.lineFeed { index += 1 }
-        return expiry.map { WallTime(milliseconds: $0) }
+        return expiry.map { GrepvineTime(milliseconds: $0) }
     }
 
     /// Decodes the alternating fields and values of a stream entry, which are encoded like a list.

@@ -4,7 +4,7 @@ package import GrepvineDistCore
 extension StoredValue {
     /// Returns a command that removes the fields of a hash, or of one chunk of a hash, that have
     /// expired at `time`; nil if there are none. The command never changes a live field.
-    package func removalOfFields(expiredAt time: WallTime) -> AtomicCommand? {
+    package func removalOfFields(expiredAt time: GrepvineTime) -> AtomicCommand? {
         guard let field = expiringFields.first(where: { $0.expiry <= time }) else { return nil }
         // The condition never holds, and the name selects the chunk.
         let command = AtomicCommand("hpexpireat", "0", "GT", "FIELDS", "1")

@@ -12,7 +12,7 @@ struct TableValue: Sendable {
     private typealias Codec = CollectionTextCodec
 
     /// The content type of the collection when it is not chunked.
-    let type: ContentType
+    let type: GrepvineContentType
     private(set) var isChunked = false
     private(set) var byName = ChunkIndex<NameHashSortKey>()
     private(set) var byScore = ChunkIndex<ScoredMember>()
@@ -22,7 +22,7 @@ struct TableValue: Sendable {
     private var hasDroppedFields = false
 
     /// Opens a collection for reading. A missing key is an empty collection.
-    init(_ value: StoredValue?, _ type: ContentType, _ context: AtomicCommand.Context)
+    init(_ value: StoredValue?, _ type: GrepvineContentType, _ context: AtomicCommand.Context)
         throws(CommandFailure)
     {
         (self.type, self.context) = (type, CollectionContext(value, context))
@@ -47,7 +47,10 @@ struct TableValue: Sendable {
     }
 
     /// Opens a collection for changes in place. The caller must call `store`, even after an error.
-    init(taking value: inout StoredValue?, _ type: ContentType, _ context: AtomicCommand.Context)
+    init(
+        taking value: inout StoredValue?, _ type: GrepvineContentType,
+        _ context: AtomicCommand.Context
+    )
         throws(CommandFailure)
     {
         try self.init(value, type, context)
@@ -100,17 +103,17 @@ struct TableValue: Sendable {
         guard names.count > 1 else {
             return try names.map { (name) throws(CommandFailure) in try element(name) }
         }
-        var known: [Key: CollectionElement?] = [:]
+        var known: [GrepvineKey: CollectionElement?] = [:]
         // Decoding all elements is faster than searching for a large share of them.
         if names.count > max(64, count / 4), bytes <= context.maxLoadSize {
-            for element in try elements(0..<count) { known[Key(element.name)] = element }
+            for element in try elements(0..<count) { known[GrepvineKey(element.name)] = element }
         } else {
             try prepare(names)
-            for name in names where known[Key(name)] == nil {
-                known[Key(name)] = .some(try element(name))
+            for name in names where known[GrepvineKey(name)] == nil {
+                known[GrepvineKey(name)] = .some(try element(name))
             }
         }
-        return names.map { known[Key($0)] ?? nil }
+        return names.map { known[GrepvineKey($0)] ?? nil }
     }
 
     /// Returns the live elements in a range of ranks. Only a sorted set defines their order.
@@ -205,9 +208,9 @@ struct TableValue: Sendable {
     /// Removes elements, and returns how many of them existed.
     @discardableResult
     mutating func remove(_ names: some Collection<[UInt8]>) throws(CommandFailure) -> Int {
-        var seen: Set<Key> = []
+        var seen: Set<GrepvineKey> = []
         let found = try elements(named: names).compactMap { $0 }.filter {
-            names.count == 1 || seen.insert(Key($0.name)).inserted
+            names.count == 1 || seen.insert(GrepvineKey($0.name)).inserted
         }
         guard type != .sortedSet else {
             let members = found.map { ScoredMember($0) }

@@ -56,7 +56,7 @@ package final class CommandDefinition: Sendable {
     package let access: CommandAccess
     package let route: Route?
     /// The type of collection that the group of a single-key command stands for.
-    package let collection: ContentType?
+    package let collection: GrepvineContentType?
     /// The elements that a single-key command needs, by default a few of a `collection`.
     package let elements: ElementAccess?
     let work: AtomicCommand.Work?
@@ -160,7 +160,7 @@ package final class CommandDefinition: Sendable {
             transactionHandler: nil)
     }
 
-    private static let collections: [String: ContentType] = [
+    private static let collections: [String: GrepvineContentType] = [
         "hash": .hash, "list": .list, "set": .set, "sortedset": .sortedSet, "stream": .stream,
         "geo": .sortedSet,
     ]
@@ -237,7 +237,7 @@ package final class CommandDefinition: Sendable {
     }
 
     /// Returns the name of the keyspace event for a write of a value of this type.
-    package static func event(forWriteOf type: ContentType) -> String? {
+    package static func event(forWriteOf type: GrepvineContentType) -> String? {
         eventCommands.first { $0.collection == (type.isCollection ? type.unchunked : nil) }?.name
     }
 }

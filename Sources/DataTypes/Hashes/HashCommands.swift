@@ -152,7 +152,7 @@ extension AtomicCommand {
     /// Defines HTTL or a variant, which returns −1 for a field without an expiry.
     private static func readExpiry(
         _ name: String, _ summary: String,
-        _ result: @escaping @Sendable (_ expiry: WallTime, _ now: WallTime) -> Int64
+        _ result: @escaping @Sendable (_ expiry: GrepvineTime, _ now: GrepvineTime) -> Int64
     ) -> CommandDefinition {
         .reads(name, -5, "hash", summary, traits: .fast) {
             (value, arguments, context) throws(CommandFailure) in
@@ -208,16 +208,16 @@ extension AtomicCommand {
     /// that does not exist is −2. A field is deleted if its new expiry has passed.
     private static func changeExpiry(
         of names: [[UInt8]], in value: inout StoredValue?, _ context: Context,
-        _ change: (inout WallTime?) -> Int64
+        _ change: (inout GrepvineTime?) -> Int64
     ) throws(CommandFailure) -> CommandReply {
         var hash = try TableValue(taking: &value, .hash, context)
         defer { hash.store(in: &value) }
-        var (changed, positions) = ([CollectionElement](), [Key: Int]())
+        var (changed, positions) = ([CollectionElement](), [GrepvineKey: Int]())
         let replies = try hash.elements(named: names).map { found -> CommandReply in
             guard let found else { return .integer(-2) }
-            let position = positions[Key(found.name)] ?? changed.count
+            let position = positions[GrepvineKey(found.name)] ?? changed.count
             if position == changed.count { changed.append(found) }
-            positions[Key(found.name)] = position
+            positions[GrepvineKey(found.name)] = position
             // An earlier argument has deleted the field.
             if let expiry = changed[position].expiry, expiry <= context.now { return .integer(-2) }
             return .integer(change(&changed[position].expiry))

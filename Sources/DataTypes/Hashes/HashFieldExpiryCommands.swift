@@ -10,7 +10,7 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
-            var (condition, keepsTTL, expiry): (String?, Bool, WallTime?) = (nil, false, nil)
+            var (condition, keepsTTL, expiry): (String?, Bool, GrepvineTime?) = (nil, false, nil)
             var index = 1
             while try arguments.option(index) != "FIELDS" {
                 let option = try arguments.option(index)
@@ -46,7 +46,7 @@ extension AtomicCommand {
             var hash = try TableValue(taking: &value, .hash, context)
             defer { hash.store(in: &value) }
             let option = try arguments.option(1)
-            var (index, expiry): (Int, WallTime?) = (1, nil)
+            var (index, expiry): (Int, GrepvineTime?) = (1, nil)
             switch option {
             case "FIELDS": break
             case "PERSIST": index = 2
@@ -83,7 +83,7 @@ extension AtomicCommand {
     /// field.
     static func fieldExpiry(
         _ unit: String, _ arguments: CommandArguments, at index: Int, _ context: Context
-    ) throws(CommandFailure) -> WallTime {
+    ) throws(CommandFailure) -> GrepvineTime {
         let number = try arguments.integer(index)
         guard number >= 0, let time = ExpiryArgument.time(unit, number, context.now) else {
             throw CommandFailure(text: "ERR invalid expire time in '\(arguments.name)' command")

@@ -8,7 +8,9 @@ package import GrepvineDistCore
 /// is not earlier, that time is kept in a fourth column of the last line.
 extension StoredValue {
     /// Creates the value that a record holds, with the key's own expiry.
-    package init(recordBytes bytes: [UInt8], _ type: ContentType, recordExpiry: WallTime?) {
+    package init(
+        recordBytes bytes: [UInt8], _ type: GrepvineContentType, recordExpiry: GrepvineTime?
+    ) {
         guard type == .hash, recordExpiry != nil, let hash = ExpiringHash(bytes),
             hash.lastFieldExpiry == recordExpiry
         else {
@@ -18,12 +20,12 @@ extension StoredValue {
         self.init(hash.text(keyExpiry: nil), type, expiry: hash.keyExpiry)
     }
 
-    package init(_ entry: Entry) {
+    package init(_ entry: GrepvineEntry) {
         self.init(recordBytes: entry.value, entry.contentType, recordExpiry: entry.expiry)
     }
 
     /// The bytes and the expiry of the record that stores this value.
-    package var recordContents: (bytes: [UInt8], expiry: WallTime?) {
+    package var recordContents: (bytes: [UInt8], expiry: GrepvineTime?) {
         let bytes = bytes
         guard contentType == .hash, let hash = ExpiringHash(bytes) else { return (bytes, expiry) }
         if let expiry, expiry < hash.lastFieldExpiry { return (bytes, expiry) }
@@ -32,12 +34,12 @@ extension StoredValue {
 
     /// Returns the earliest expiry after `time` of a field of an unchunked hash, or of one chunk of
     /// a hash; nil if there is none.
-    package func firstFieldExpiry(after time: WallTime) -> WallTime? {
+    package func firstFieldExpiry(after time: GrepvineTime) -> GrepvineTime? {
         expiringFields.map { $0.expiry }.filter { $0 > time }.min()
     }
 
     /// The fields with an expiry in an unchunked hash, or in one chunk of a hash.
-    var expiringFields: [(name: [UInt8], expiry: WallTime)] {
+    var expiringFields: [(name: [UInt8], expiry: GrepvineTime)] {
         let text = bytes
         return CollectionTextCodec.expiringLines(in: text).map {
             (CollectionTextCodec.element(text[$0.line]).name, $0.expiry)
@@ -46,7 +48,7 @@ extension StoredValue {
 
     /// Returns an unchunked value without the hash fields that have expired at `time`, or nil if
     /// nothing is left of it.
-    package func unexpired(at time: WallTime) -> StoredValue? {
+    package func unexpired(at time: GrepvineTime) -> StoredValue? {
         if let expiry, expiry <= time { return nil }
         guard contentType == .hash else { return self }
         let text = bytes
@@ -62,13 +64,13 @@ extension StoredValue {
 
 extension CollectionTextCodec {
     /// Returns the lines of a hash's fields that have an expiry, which is their third column.
-    static func expiringLines(in text: [UInt8]) -> [(line: Range<Int>, expiry: WallTime)] {
+    static func expiringLines(in text: [UInt8]) -> [(line: Range<Int>, expiry: GrepvineTime)] {
         lineRanges(in: text).compactMap { line in
             guard count(tab, in: text, line) > 1 else { return nil }
             var start = line.lowerBound
             for _ in 0..<2 { start = (text[start...].firstIndex(of: tab) ?? start) + 1 }
             let digits = text[start..<line.upperBound].prefix { $0 != tab && $0 != lineFeed }
-            return Int64(decimal: Array(digits)).map { (line, WallTime(milliseconds: $0)) }
+            return Int64(decimal: Array(digits)).map { (line, GrepvineTime(milliseconds: $0)) }
         }
     }
 }

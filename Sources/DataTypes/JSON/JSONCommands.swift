@@ -71,7 +71,7 @@ enum JSONCommands {
         (transaction, arguments) throws(CommandFailure) in
         let path = try JSONPathArgument(try arguments[arguments.count - 1], transaction.context)
         let (keys, limit) = (arguments.rest(1).dropLast(), transaction.context.maxReplySize)
-        try transaction.prepare(keys.map { Key($0) })
+        try transaction.prepare(keys.map { GrepvineKey($0) })
         var (replies, size) = ([CommandReply](repeating: .null, count: keys.count), 0)
         for (index, key) in keys.enumerated() {
             guard let value = try transaction.stored(key), !value.contentType.isCollection else {

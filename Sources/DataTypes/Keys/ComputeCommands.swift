@@ -44,7 +44,7 @@ extension AtomicCommand {
             if let text = value.map({ String(decoding: $0.bytes, as: UTF8.self) }),
                 text != "\(holder)", text != replacing?.description
             {
-                return Version(text) == nil ? .null : .text(text)
+                return GrepvineVersion(text) == nil ? .null : .text(text)
             }
             value = record("\(holder)", ttl)
         case .renew(let holder, let ttl):
@@ -58,7 +58,7 @@ extension AtomicCommand {
     }
 }
 
-extension Version {
+extension GrepvineVersion {
     /// Whether a computation may depend on this version of a key without a value. A delete then
     /// writes a new tombstone although the key is missing (rule C7). This includes the version
     /// that stands for an eviction, which can hide a fence.
@@ -69,8 +69,8 @@ extension Version {
 
 extension StoredValue {
     /// Returns nil if the value has already expired.
-    fileprivate init?(_ value: ComputeCommand.Value, at now: WallTime) {
-        let expiry: WallTime? =
+    fileprivate init?(_ value: ComputeCommand.Value, at now: GrepvineTime) {
+        let expiry: GrepvineTime? =
             switch value.expiration {
             case .never, .keep: nil
             case .after(let ttl): now + ttl

@@ -5,8 +5,8 @@ enum ExpiryArgument {
     /// Returns the expiry time for a number of seconds or milliseconds. Throws if the number is not
     /// positive or the time overflows.
     static func time(
-        _ unit: String, _ number: Int64, _ now: WallTime, command: String
-    ) throws(CommandFailure) -> WallTime {
+        _ unit: String, _ number: Int64, _ now: GrepvineTime, command: String
+    ) throws(CommandFailure) -> GrepvineTime {
         guard number > 0, let time = time(unit, number, now) else {
             throw CommandFailure(text: "ERR invalid expire time in '\(command)' command")
         }
@@ -14,13 +14,13 @@ enum ExpiryArgument {
     }
 
     /// Returns the expiry time, or nil if it overflows.
-    static func time(_ unit: String, _ number: Int64, _ now: WallTime) -> WallTime? {
+    static func time(_ unit: String, _ number: Int64, _ now: GrepvineTime) -> GrepvineTime? {
         let isSeconds = unit == "EX" || unit == "EXAT"
         let (span, overflow) = number.multipliedReportingOverflow(by: isSeconds ? 1000 : 1)
         guard !overflow else { return nil }
-        if unit == "EXAT" || unit == "PXAT" { return WallTime(milliseconds: max(1, span)) }
+        if unit == "EXAT" || unit == "PXAT" { return GrepvineTime(milliseconds: max(1, span)) }
         let (time, carried) = now.milliseconds.addingReportingOverflow(span)
-        return carried ? nil : WallTime(milliseconds: max(1, time))
+        return carried ? nil : GrepvineTime(milliseconds: max(1, time))
     }
 }
 
@@ -58,14 +58,14 @@ extension AtomicCommand {
             traits: .fast, route: .expiryTime(milliseconds: false)
         ) {
             (value, _, _) throws(CommandFailure) in
-            timeToLive(of: value, WallTime(milliseconds: 0)) { $0.roundedToSeconds }
+            timeToLive(of: value, GrepvineTime(milliseconds: 0)) { $0.roundedToSeconds }
         },
         .reads(
             "pexpiretime", 2, "generic", "Returns a key's expiry as a Unix time in milliseconds.",
             traits: .fast, route: .expiryTime(milliseconds: true)
         ) {
             (value, _, _) throws(CommandFailure) in
-            timeToLive(of: value, WallTime(milliseconds: 0)) { $0 }
+            timeToLive(of: value, GrepvineTime(milliseconds: 0)) { $0 }
         },
         .writes(
             "getex", -2, "string",
@@ -76,7 +76,7 @@ extension AtomicCommand {
     /// Returns the time from `now` until the key expires, −2 if the key does not exist, or −1 if it
     /// has no expiry.
     private static func timeToLive(
-        of value: StoredValue?, _ now: WallTime, in unit: (Int64) -> Int64
+        of value: StoredValue?, _ now: GrepvineTime, in unit: (Int64) -> Int64
     ) -> CommandReply {
         guard let value else { return .integer(-2) }
         guard let expiry = value.expiry else { return .integer(-1) }

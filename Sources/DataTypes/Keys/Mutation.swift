@@ -4,7 +4,7 @@ package import GrepvineDistCore
 /// level, takes any content type, and writes even if the value stays the same.
 package struct Mutation {
     package enum Change: Equatable {
-        case set([UInt8], ContentType)
+        case set([UInt8], GrepvineContentType)
         case delete
         case expire
     }
@@ -23,18 +23,20 @@ package struct Mutation {
     static let (setName, deleteName, expireName) = (".set", ".delete", ".expire")
 
     package let change: Change
-    package let expiration: Expiration
-    package let level: Consistency
+    package let expiration: GrepvineExpiration
+    package let level: GrepvineConsistency
 
-    package init(_ change: Change, _ expiration: Expiration = .never, level: Consistency) {
+    package init(
+        _ change: Change, _ expiration: GrepvineExpiration = .never, level: GrepvineConsistency
+    ) {
         (self.change, self.expiration, self.level) = (change, expiration, level)
     }
 
     /// Whether the record that is written does not depend on the one that it replaces.
     package var isBlind: Bool { change != .expire && expiration != .keep }
 
-    package func apply(to value: inout StoredValue?, now: WallTime) -> Effect {
-        let expiry: WallTime? =
+    package func apply(to value: inout StoredValue?, now: GrepvineTime) -> Effect {
+        let expiry: GrepvineTime? =
             switch expiration {
             case .never: nil
             case .keep: value?.expiry
@@ -67,7 +69,7 @@ extension AtomicCommand {
     private static let delete = Self(encoding: Mutation(.delete, level: .quorum))
 
     private init(encoding mutation: Mutation) {
-        let (name, value, type): (String, [UInt8], ContentType) =
+        let (name, value, type): (String, [UInt8], GrepvineContentType) =
             switch mutation.change {
             case .set(let value, let type): (Mutation.setName, value, type)
             case .delete: (Mutation.deleteName, [], .bytes)
@@ -94,22 +96,22 @@ extension AtomicCommand {
         let header = arguments[1]
         let change: Mutation.Change
         switch name {
-        case Mutation.setName: change = .set(arguments[2], ContentType(rawValue: header[1]))
+        case Mutation.setName: change = .set(arguments[2], GrepvineContentType(rawValue: header[1]))
         case Mutation.deleteName: change = .delete
         case Mutation.expireName: change = .expire
         default: return nil
         }
         let milliseconds = header[3...].reversed().reduce(Int64(0)) { $0 << 8 | Int64($1) }
-        let expiration: Expiration =
+        let expiration: GrepvineExpiration =
             switch header[2] {
             case 0: .never
             case 1: .keep
-            case 2: .at(WallTime(milliseconds: milliseconds))
+            case 2: .at(GrepvineTime(milliseconds: milliseconds))
             default: .after(.milliseconds(milliseconds))
             }
         return Mutation(change, expiration, level: header[0] == 1 ? .all : .quorum)
     }
 
     /// The level at which the command's result is written: QUORUM or ALL.
-    package var level: Consistency { mutation?.level ?? .quorum }
+    package var level: GrepvineConsistency { mutation?.level ?? .quorum }
 }

@@ -86,8 +86,8 @@ extension TransactionContext {
         defer {
             // Request all keys that the patterns refer to in one batch.
             if transaction.isIncomplete {
-                let keys: [Key] = keyPatterns.flatMap { pattern in
-                    names.map { Key(substitute(of: pattern, for: $0).key) }
+                let keys: [GrepvineKey] = keyPatterns.flatMap { pattern in
+                    names.map { GrepvineKey(substitute(of: pattern, for: $0).key) }
                 }
                 try? transaction.prepare(keys)
             }
@@ -178,7 +178,7 @@ extension TransactionContext {
         if pattern == [UInt8(ascii: "#")] { return element }
         guard pattern.contains(star) else { return nil }
         let (key, field) = substitute(of: pattern, for: element)
-        guard Key.isValid(key), let value = try transaction.stored(key) else { return nil }
+        guard GrepvineKey.isValid(key), let value = try transaction.stored(key) else { return nil }
         guard let field else { return value.contentType.isCollection ? nil : value.bytes }
         guard value.contentType.unchunked == .hash else { return nil }
         try transaction.countInputs(1)

@@ -44,7 +44,7 @@ extension AtomicCommand {
     private static let systemWriteHandler: Handler = {
         (value, arguments, context) throws(CommandFailure) in
         guard context.isSystemRecord else { throw .syntax }
-        let expected = Version(String(decoding: try arguments[1], as: UTF8.self))
+        let expected = GrepvineVersion(String(decoding: try arguments[1], as: UTF8.self))
         let holds = expected.map { value != nil && context.version == $0 } ?? (value == nil)
         guard holds else { return .null }
         let ttl = try arguments[2].isEmpty ? nil : Duration.milliseconds(try arguments.integer(2))

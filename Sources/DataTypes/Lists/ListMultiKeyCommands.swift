@@ -88,7 +88,7 @@ extension TransactionContext {
         // Check that both keys are lists before modifying either.
         guard let kind = try transaction.kind(of: source) else { return .null }
         let lists = [kind, try transaction.kind(of: target) ?? kind]
-        guard lists.allSatisfy({ $0 == ContentType.list.kind }) else { throw .wrongType }
+        guard lists.allSatisfy({ $0 == GrepvineContentType.list.kind }) else { throw .wrongType }
         let reply = transaction.perform([Array(pop.utf8), source])
         guard case .bytes(let element) = reply else { return reply }
         try transaction.add(moved: element, to: target, with: push)

@@ -68,7 +68,7 @@ extension AtomicCommand {
             guard !overflow else {
                 throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
             }
-            restored?.expiry = WallTime(milliseconds: sum)
+            restored?.expiry = GrepvineTime(milliseconds: sum)
         }
         let isExpired = restored?.expiry.map { $0 <= context.now } ?? false
         value = isExpired ? nil : restored

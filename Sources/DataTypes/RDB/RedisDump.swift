@@ -179,7 +179,9 @@ package struct RedisDump {
         return !isTooLarge
     }
 
-    private func collection(_ elements: [CollectionElement], _ type: ContentType) -> StoredValue? {
+    private func collection(_ elements: [CollectionElement], _ type: GrepvineContentType)
+        -> StoredValue?
+    {
         guard !elements.isEmpty else { return nil }
         guard type == .sortedSet else {
             return StoredValue(CollectionTextCodec.encode(elements), type)
@@ -221,7 +223,7 @@ package struct RedisDump {
                 guard let time = reader.readUInt64().map({ Int64(bitPattern: $0) }) else {
                     return nil
                 }
-                element.expiry = time < 0 ? nil : WallTime(milliseconds: time)
+                element.expiry = time < 0 ? nil : GrepvineTime(milliseconds: time)
             }
             elements.append(element)
         }
@@ -241,7 +243,7 @@ package struct RedisDump {
             }
             let (time, overflow) = earliest.addingReportingOverflow(Int64(offset) - 1)
             guard !overflow else { return nil }
-            let expiry = offset == 0 ? nil : WallTime(milliseconds: time)
+            let expiry = offset == 0 ? nil : GrepvineTime(milliseconds: time)
             fields.append(CollectionElement(name, value, expiry: expiry))
         }
         return collection(fields, .hash)
@@ -256,14 +258,14 @@ package struct RedisDump {
         var fields: [CollectionElement] = []
         for index in stride(from: 0, to: parts.count, by: 3) {
             guard let time = Int64(decimal: parts[index + 2]), time >= 0 else { return nil }
-            let expiry = time == 0 ? nil : WallTime(milliseconds: time)
+            let expiry = time == 0 ? nil : GrepvineTime(milliseconds: time)
             fields.append(CollectionElement(parts[index], parts[index + 1], expiry: expiry))
         }
         return collection(fields, .hash)
     }
 
     private mutating func packed(
-        _ decode: ([UInt8]) -> [[UInt8]]?, _ type: ContentType
+        _ decode: ([UInt8]) -> [[UInt8]]?, _ type: GrepvineContentType
     ) -> StoredValue? {
         guard let parts = string().flatMap(decode) else { return nil }
         guard type == .hash || type == .sortedSet else {

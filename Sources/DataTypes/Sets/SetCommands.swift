@@ -62,14 +62,14 @@ extension AtomicCommand {
     ]
 
     /// Implements HLEN, SCARD and ZCARD.
-    static func countElements(_ type: ContentType) -> Handler {
+    static func countElements(_ type: GrepvineContentType) -> Handler {
         { (value, _, context) throws(CommandFailure) in
             .count(try TableValue(value, type, context).count)
         }
     }
 
     /// Implements HDEL, SREM and ZREM.
-    static func removeElements(_ type: ContentType) -> Handler {
+    static func removeElements(_ type: GrepvineContentType) -> Handler {
         { (value, arguments, context) throws(CommandFailure) in
             var table = try TableValue(taking: &value, type, context)
             defer { table.store(in: &value) }

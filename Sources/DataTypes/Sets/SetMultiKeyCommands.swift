@@ -69,7 +69,7 @@ extension TransactionContext {
                 let member = try arguments[3]
                 guard try transaction.kind(of: try arguments[1]) != nil else { return .integer(0) }
                 let kind = try transaction.kind(of: try arguments[2])
-                guard kind == nil || kind == ContentType.set.kind else { throw .wrongType }
+                guard kind == nil || kind == GrepvineContentType.set.kind else { throw .wrongType }
                 let reply = transaction.perform([Array("srem".utf8), try arguments[1], member])
                 guard reply == .integer(1) else { return reply }
                 try transaction.add(moved: member, to: try arguments[2], with: "sadd")
@@ -113,10 +113,10 @@ extension TransactionContext {
     mutating func combine(
         _ operation: SetOperation, _ options: SetOperationOptions
     ) throws(CommandFailure) -> [ScoredMember] {
-        try prepare(options.keys.map { Key($0) })
+        try prepare(options.keys.map { GrepvineKey($0) })
         var sets: [TableValue] = []
         for key in options.keys {
-            let isSet = try kind(of: key) == ContentType.set.kind || options.onlySets
+            let isSet = try kind(of: key) == GrepvineContentType.set.kind || options.onlySets
             sets.append(try table(key, isSet ? .set : .sortedSet))
         }
         func weighted(_ score: Double, _ input: Int) -> Double {
@@ -125,14 +125,16 @@ extension TransactionContext {
         }
         guard operation != .union else {
             for set in sets { try countInputs(max(1, set.count, set.bytes / 64)) }
-            var (members, positions) = ([ScoredMember](), [Key: Int]())
+            var (members, positions) = ([ScoredMember](), [GrepvineKey: Int]())
             for (input, set) in sets.enumerated() {
                 for var member in try set.members(0..<set.count) {
                     member.score = weighted(member.score, input)
-                    if input > 0, let index = positions[Key(member.member)] {
+                    if input > 0, let index = positions[GrepvineKey(member.member)] {
                         members[index].score = options.join(members[index].score, member.score)
                     } else {
-                        if input + 1 < sets.count { positions[Key(member.member)] = members.count }
+                        if input + 1 < sets.count {
+                            positions[GrepvineKey(member.member)] = members.count
+                        }
                         members.append(member)
                     }
                 }

@@ -218,17 +218,17 @@ extension AtomicCommand {
         defer { set.store(in: &value) }
         let stored = try set.elements(named: command.pairs.lazy.map { $0.member })
         var changes: [(new: ScoredMember, old: Double?)] = []
-        var (positions, tally) = ([Key: Int](), ZAddArguments.Tally())
+        var (positions, tally) = ([GrepvineKey: Int](), ZAddArguments.Tally())
         for (pair, element) in zip(command.pairs, stored) {
             let (old, position) = (
-                element.map { ScoredMember($0).score }, positions[Key(pair.member)]
+                element.map { ScoredMember($0).score }, positions[GrepvineKey(pair.member)]
             )
             let current = position.map { changes[$0].new.score } ?? old
             guard let score = try command.score(of: pair, after: current, &tally) else { continue }
             if let position {
                 changes[position].new.score = score
             } else {
-                if stored.count > 1 { positions[Key(pair.member)] = changes.count }
+                if stored.count > 1 { positions[GrepvineKey(pair.member)] = changes.count }
                 changes.append((ScoredMember(member: pair.member, score: score), old))
             }
         }

@@ -140,7 +140,7 @@ extension TransactionContext {
                     throw CommandFailure(text: "ERR count should be greater than 0")
                 }
             }
-            try transaction.prepare(keys.map { Key($0) })
+            try transaction.prepare(keys.map { GrepvineKey($0) })
             for key in keys {
                 switch transaction.perform([Array(popCommand.utf8), key, count]) {
                 case .null, .array([]), .pairs([]): continue

@@ -12,7 +12,7 @@ extension TransactionContext {
         ) {
             (transaction, arguments) throws(CommandFailure) in
             let options = try ReadOptions(arguments, from: 1)
-            try transaction.prepare(options.keys.map { Key($0) })
+            try transaction.prepare(options.keys.map { GrepvineKey($0) })
             // Resolve `$` on the first attempt only, so that retries of a blocked XREAD see the
             // entries added since.
             var ids = options.ids
@@ -99,7 +99,7 @@ extension TransactionContext {
         guard try arguments.option(1) == "GROUP" else { throw .syntax }
         let (group, consumer) = (try arguments[2], try arguments[3])
         let options = try ReadOptions(arguments, from: 4)
-        try transaction.prepare(options.keys.map { Key($0) })
+        try transaction.prepare(options.keys.map { GrepvineKey($0) })
         let now = transaction.context.now.milliseconds
         var replies: [CommandReply] = []
         for (key, name) in zip(options.keys, options.ids) {

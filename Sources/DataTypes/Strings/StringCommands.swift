@@ -186,7 +186,7 @@ extension AtomicCommand {
                 index += 1
                 guard index < arguments.count,
                     let type = UInt8(exactly: try arguments.integer(index)).map({
-                        ContentType(rawValue: $0)
+                        GrepvineContentType(rawValue: $0)
                     }),
                     [.bytes, .text, .json].contains(type)
                 else { throw .syntax }

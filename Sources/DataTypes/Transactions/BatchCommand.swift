@@ -1,11 +1,11 @@
 package import GrepvineDistCore
 
-extension Version {
+extension GrepvineVersion {
     /// The form of a key's version that WATCH and conditional batches compare. An expired value
     /// and the tombstone that replaces it keep the value's version, so the result also depends on
     /// whether the key has a value.
-    package func watched(hasValue: Bool) -> Version {
-        hasValue || self == .zero ? self : Version(clock: clock, origin: ~origin)
+    package func watched(hasValue: Bool) -> GrepvineVersion {
+        hasValue || self == .zero ? self : GrepvineVersion(clock: clock, origin: ~origin)
     }
 
     /// For the watched version of a key without a record, the timestamp up to which purges, flushes
@@ -14,7 +14,7 @@ extension Version {
     package var removalBound: HybridTimestamp? { origin == 0 ? clock : nil }
 
     /// Whether a key that now has this version is unchanged since WATCH returned `watched`.
-    package func isUnchanged(since watched: Version) -> Bool {
+    package func isUnchanged(since watched: GrepvineVersion) -> Bool {
         guard let removed = removalBound, let bound = watched.removalBound else {
             return self == watched
         }
@@ -47,7 +47,7 @@ extension AtomicCommand {
                 return .null
             }
         } else if !condition.isEmpty {
-            guard let version = Version(condition) else { throw .syntax }
+            guard let version = GrepvineVersion(condition) else { throw .syntax }
             guard context.version?.watched(hasValue: value != nil) == version else { return .null }
         }
         var commands: [AtomicCommand] = []

@@ -4,7 +4,7 @@ package import GrepvineDistCore
 package struct EmptyResult {
     /// The versions of the keys from before the run, and whether each had a value. A later change
     /// of any of them is a reason to run the command again.
-    package var keys: [(key: Key, version: Version, exists: Bool)] = []
+    package var keys: [(key: GrepvineKey, version: GrepvineVersion, exists: Bool)] = []
     /// The command for later runs, such as an XREAD whose `$` was resolved to an ID.
     package var command: [[UInt8]]?
 
@@ -28,8 +28,8 @@ package struct EmptyResult {
             guard case .bytes(let key) = state[0], case .bytes(let text) = state[1] else {
                 continue
             }
-            let version = Version(String(decoding: text, as: UTF8.self)) ?? .zero
-            keys.append((Key(key), version, state[2] == .flag(true)))
+            let version = GrepvineVersion(String(decoding: text, as: UTF8.self)) ?? .zero
+            keys.append((GrepvineKey(key), version, state[2] == .flag(true)))
         }
         let arguments = parts[2].elements.compactMap(\.argument)
         command = arguments.isEmpty ? nil : arguments
@@ -61,7 +61,7 @@ extension AtomicCommand {
         value = transaction.entries[0].value
         guard reply == .null else { return reply }
         var result = EmptyResult()
-        result.keys = [(Key(context.key), context.version ?? .zero, value != nil)]
+        result.keys = [(GrepvineKey(context.key), context.version ?? .zero, value != nil)]
         return result.reply
     }
 
@@ -77,8 +77,9 @@ extension AtomicCommand {
 
     /// Returns the command that puts back what a blocking pop has taken, with its key. Nil for
     /// BLMOVE and XREADGROUP, whose elements stay in another list or in the pending entries.
-    package static func undoing(_ command: [[UInt8]], reply: CommandReply) -> (Key, AtomicCommand)?
-    {
+    package static func undoing(_ command: [[UInt8]], reply: CommandReply) -> (
+        GrepvineKey, AtomicCommand
+    )? {
         guard case .array(let parts) = reply, parts.count > 1, let key = parts[0].argument,
             let definition = CommandDefinition.named(command[0])
         else { return nil }
@@ -91,7 +92,9 @@ extension AtomicCommand {
         let side = definition.blocking == .firstArgument ? command[(keys.last ?? 0) + 1] : []
         let isLeft = definition.name == "blpop" || side.map { $0 | 0x20 } == Array("left".utf8)
         let push = definition.group == "sortedset" ? ["zadd", "nx"] : [isLeft ? "lpush" : "rpush"]
-        return (Key(key), AtomicCommand(([putBackName] + push).map { Array($0.utf8) } + taken))
+        return (
+            GrepvineKey(key), AtomicCommand(([putBackName] + push).map { Array($0.utf8) } + taken)
+        )
     }
 }
 

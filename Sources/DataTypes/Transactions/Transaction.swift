@@ -12,9 +12,9 @@ package struct Transaction: Hashable, Sendable {
 
     package private(set) var body: Body
     /// The versions that WATCH returned. The transaction does not run if a key has changed since.
-    package var watched: [Key: Version] = [:]
+    package var watched: [GrepvineKey: GrepvineVersion] = [:]
     /// The keys that have been listed for the transaction so far, as for KEYS or FLUSHDB.
-    package var listings: [KeySelection: [Key]] = [:]
+    package var listings: [KeySelection: [GrepvineKey]] = [:]
     /// How long a blocking command such as BLPOP waits for data. One run of such a command replies
     /// with an `EmptyResult` in place of null.
     package var blockTimeout: Duration?
@@ -25,7 +25,7 @@ package struct Transaction: Hashable, Sendable {
     /// The rights of the caller, which apply to scripts and key listings; nil if it has all.
     package var permissions: TransactionPermissions?
     /// How many owners must store each key before the reply: QUORUM or ALL.
-    package var writeLevel = Consistency.quorum
+    package var writeLevel = GrepvineConsistency.quorum
     /// The keys that the node must report to the client's cache (CLIENT TRACKING).
     package var tracking = Tracking.none
     /// The memory in bytes for which the transaction has waited. It waits at most once.

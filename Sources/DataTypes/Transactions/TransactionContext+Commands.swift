@@ -40,7 +40,7 @@ extension TransactionContext {
     ) throws(CommandFailure) {
         try arguments.requirePairs()
         let keys = arguments.rest(1).enumerated().filter { $0.offset.isMultiple(of: 2) }
-        try transaction.prepare(keys.map { Key($0.element) })
+        try transaction.prepare(keys.map { GrepvineKey($0.element) })
         for index in stride(from: 1, to: arguments.count, by: 2) {
             try transaction.set(try arguments[index], to: StoredValue(try arguments[index + 1]))
         }
@@ -89,7 +89,7 @@ extension CommandDefinition {
         write: false, traits: [.fast, .returnsValue]
     ) {
         (transaction, arguments) throws(CommandFailure) in
-        try transaction.prepare(arguments.rest(1).map { Key($0) })
+        try transaction.prepare(arguments.rest(1).map { GrepvineKey($0) })
         var replies: [CommandReply] = []
         for key in arguments.rest(1) {
             let value = try transaction.stored(key)
@@ -241,7 +241,9 @@ extension CommandDefinition {
     /// Returns the handler of a command that counts how many of its keys exist.
     static func countKeys(deleting deletes: Bool) -> TransactionContext.Handler {
         { (transaction, arguments) throws(CommandFailure) in
-            if arguments.count > 2 { try transaction.prepare(arguments.rest(1).map { Key($0) }) }
+            if arguments.count > 2 {
+                try transaction.prepare(arguments.rest(1).map { GrepvineKey($0) })
+            }
             var count = 0
             for key in arguments.rest(1)
             where try deletes ? transaction.delete(key) : transaction.stored(key) != nil {

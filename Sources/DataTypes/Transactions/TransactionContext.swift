@@ -6,7 +6,7 @@ package struct TransactionContext: Sendable {
     /// Data that must be fetched before the transaction can proceed. The transaction then restarts
     /// from the beginning.
     package enum MissingInput: Hashable, Sendable {
-        case keys([Key])
+        case keys([GrepvineKey])
         /// The names of the selected keys.
         case listing(KeySelection)
     }
@@ -28,7 +28,7 @@ package struct TransactionContext: Sendable {
 
     /// A key that a command has accessed.
     package struct Entry: Sendable {
-        package let key: Key
+        package let key: GrepvineKey
         package let original: StoredValue?
         package fileprivate(set) var value: StoredValue?
         package fileprivate(set) var effects: Effects = []
@@ -44,7 +44,7 @@ package struct TransactionContext: Sendable {
 
     /// Returns this node's copy of a key or chunk that has not been read. A result of `.none` ends
     /// the run.
-    package typealias LocalReader = (Key) -> StoredValue??
+    package typealias LocalReader = (GrepvineKey) -> StoredValue??
 
     /// `@unchecked Sendable`: the reader is set only during a run, which uses one thread.
     private final class Source: @unchecked Sendable { var read: LocalReader? }
@@ -53,7 +53,7 @@ package struct TransactionContext: Sendable {
     package private(set) var entries: [Entry] = []
     /// The keys with whose local copies the run has continued, so that it finds all keys that it
     /// needs. If there are any, its result is only provisional.
-    package private(set) var assumedKeys: [Key] = []
+    package private(set) var assumedKeys: [GrepvineKey] = []
     /// The Pub/Sub messages to publish after the transaction commits.
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
     /// The number that PUBLISH returns for each channel whose subscribers have been counted.
@@ -65,7 +65,7 @@ package struct TransactionContext: Sendable {
     package var rewrittenCommand: [[UInt8]]?
     var visibleListings: [VisibleKeys.ID: VisibleKeys] = [:]
     /// The keys that may have appeared or disappeared since the first of `visibleListings`.
-    private(set) var toggledKeys: [Key] = []
+    private(set) var toggledKeys: [GrepvineKey] = []
     /// The database whose keys KEYS and SCAN list, and scripts access.
     package var database: Int
     /// Whether scripts are forbidden to write.
@@ -75,11 +75,11 @@ package struct TransactionContext: Sendable {
     package private(set) var context: AtomicCommand.Context
 
     /// The keys and chunks that have been read.
-    private let inputs: [Key: StoredValue?]
-    private let listings: [KeySelection: [Key]]
+    private let inputs: [GrepvineKey: StoredValue?]
+    private let listings: [KeySelection: [GrepvineKey]]
     private let source = Source()
     /// The index of each of `entries`, once there are too many to search.
-    private var positions: [Key: Int] = [:]
+    private var positions: [GrepvineKey: Int] = [:]
     private var missing: MissingInput?
     private var lacksChunks = false
     private var inputCount = 0
@@ -91,7 +91,8 @@ package struct TransactionContext: Sendable {
     private static let maxSearchedEntries = 8
 
     package init(
-        _ values: [Key: StoredValue?], listings: [KeySelection: [Key]] = [:], database: Int = 0,
+        _ values: [GrepvineKey: StoredValue?], listings: [KeySelection: [GrepvineKey]] = [:],
+        database: Int = 0,
         isReadOnly: Bool = false, _ context: AtomicCommand.Context
     ) {
         (inputs, self.listings, self.context) = (values, listings, context)
@@ -99,7 +100,7 @@ package struct TransactionContext: Sendable {
     }
 
     /// Creates the context of a script on one key, which is the first of `entries`.
-    package init(_ key: Key, _ value: StoredValue?, _ context: AtomicCommand.Context) {
+    package init(_ key: GrepvineKey, _ value: StoredValue?, _ context: AtomicCommand.Context) {
         self.init([:], context)
         _ = add(key, value)
     }
@@ -107,7 +108,7 @@ package struct TransactionContext: Sendable {
     /// Creates the context of a command on one key, whose value brings its own `ChunkCache`.
     init(sharing value: StoredValue?, _ context: AtomicCommand.Context) {
         self.init([:], context)
-        entries = [Entry(key: Key(context.key), original: value, value: value)]
+        entries = [Entry(key: GrepvineKey(context.key), original: value, value: value)]
     }
 
     /// Continues the run with the next transaction of a group. A key that has changed is written
@@ -271,19 +272,21 @@ package struct TransactionContext: Sendable {
 
     /// Returns the index of a key's entry. If the key is not loaded, requests it and throws.
     private mutating func position(of name: [UInt8]) throws(CommandFailure) -> Int {
-        let key = Key(name)
+        let key = GrepvineKey(name)
         if let position = knownPosition(of: key) { return position }
-        if let text = Key.validationError(name) { throw CommandFailure(text: "ERR \(text)") }
+        if let text = GrepvineKey.validationError(name) {
+            throw CommandFailure(text: "ERR \(text)")
+        }
         if let position = load(key) { return position }
         missing = .keys([key])
         throw .missingInput
     }
 
-    private func knownPosition(of key: Key) -> Int? {
+    private func knownPosition(of key: GrepvineKey) -> Int? {
         positions.isEmpty ? entries.firstIndex { $0.key == key } : positions[key]
     }
 
-    private mutating func load(_ key: Key) -> Int? {
+    private mutating func load(_ key: GrepvineKey) -> Int? {
         if let value = inputs[key] { return add(key, value) }
         guard let copy = source.read?(key) else { return nil }
         assumedKeys.append(key)
@@ -291,7 +294,7 @@ package struct TransactionContext: Sendable {
         return add(key, copy)
     }
 
-    private mutating func add(_ key: Key, _ value: StoredValue?) -> Int {
+    private mutating func add(_ key: GrepvineKey, _ value: StoredValue?) -> Int {
         var value = value
         if value?.contentType.isChunked == true {
             // A chunk is never written twice, so a run that uses local copies need not be repeated.
@@ -308,7 +311,7 @@ package struct TransactionContext: Sendable {
     }
 
     /// Returns the value of a key that has been read or accessed, and nil for any other.
-    package func currentValue(of key: Key) -> StoredValue? {
+    package func currentValue(of key: GrepvineKey) -> StoredValue? {
         knownPosition(of: key).map { entries[$0].value } ?? inputs[key] ?? nil
     }
 
@@ -325,7 +328,9 @@ package struct TransactionContext: Sendable {
         return entries[position].value
     }
 
-    mutating func table(_ key: [UInt8], _ type: ContentType) throws(CommandFailure) -> TableValue {
+    mutating func table(_ key: [UInt8], _ type: GrepvineContentType) throws(CommandFailure)
+        -> TableValue
+    {
         try TableValue(parsed(key), type, context)
     }
 
@@ -334,17 +339,17 @@ package struct TransactionContext: Sendable {
         try stored(key)?.reassembled(context)
     }
 
-    /// Returns the key's Redis type as a `ContentType.kind`, or nil if the key does not exist.
+    /// Returns the key's Redis type as a `GrepvineContentType.kind`, or nil if the key does not exist.
     mutating func kind(of key: [UInt8]) throws(CommandFailure) -> UInt8? {
         try stored(key)?.contentType.kind
     }
 
     /// Declares keys that the command will use, so that the missing ones are fetched together.
     /// An invalid key cannot be sent to a peer; `stored` rejects it when the command uses it.
-    mutating func prepare(_ keys: [Key]) throws(CommandFailure) {
+    mutating func prepare(_ keys: [GrepvineKey]) throws(CommandFailure) {
         guard meter.hasTime(for: Self.timePerInput * keys.count) else { throw Self.outOfTime }
         let unknown = keys.filter {
-            knownPosition(of: $0) == nil && Key.isValid($0.bytes) && load($0) == nil
+            knownPosition(of: $0) == nil && GrepvineKey.isValid($0.bytes) && load($0) == nil
         }
         guard !unknown.isEmpty else { return }
         missing = .keys(unknown)
@@ -352,7 +357,7 @@ package struct TransactionContext: Sendable {
     }
 
     /// Returns the selected keys, taking the transaction's own writes and deletions into account.
-    mutating func keys(_ selection: KeySelection) throws(CommandFailure) -> [Key] {
+    mutating func keys(_ selection: KeySelection) throws(CommandFailure) -> [GrepvineKey] {
         guard let found = listings[selection] else {
             missing = .listing(selection)
             throw .missingInput
@@ -367,7 +372,7 @@ package struct TransactionContext: Sendable {
     }
 
     /// Returns a key's name as clients see it, without the database prefix.
-    func name(of key: Key) -> [UInt8] {
+    func name(of key: GrepvineKey) -> [UInt8] {
         DatabaseKeyPrefix.name(of: key.bytes, in: database) ?? key.bytes
     }
 
@@ -379,11 +384,11 @@ package struct TransactionContext: Sendable {
     {
         let position = try position(of: key)
         let old = entries[position].value
-        try value?.checkSize(context.on(Key(key)), replacing: isCopy ? value : old)
+        try value?.checkSize(context.on(GrepvineKey(key)), replacing: isCopy ? value : old)
         willChange(position)
         entries[position].value = value
         entries[position].effects.insert(.updated)
-        if (old == nil) != (value == nil) { noteToggle(of: Key(key)) }
+        if (old == nil) != (value == nil) { noteToggle(of: GrepvineKey(key)) }
         meter.growth += (value?.sizeBound ?? 0) - (old?.sizeBound ?? 0)
     }
 
@@ -400,7 +405,7 @@ package struct TransactionContext: Sendable {
         entries[position].effects.insert(.deleted)
         guard let old = entries[position].value.take() else { return false }
         entries[position].effects.insert(.updated)
-        noteToggle(of: Key(key))
+        noteToggle(of: GrepvineKey(key))
         meter.growth -= old.sizeBound
         return true
     }
@@ -411,7 +416,7 @@ package struct TransactionContext: Sendable {
     {
         let limit = context.maxValueSize
         defer { context.maxValueSize = limit }
-        if AtomicCommand.Context.allowsChunks(Key(key)) {
+        if AtomicCommand.Context.allowsChunks(GrepvineKey(key)) {
             // Escaping at most doubles the element.
             context.maxValueSize = max(limit, 2 * element.count + 1)
         }
@@ -420,7 +425,7 @@ package struct TransactionContext: Sendable {
 
     private func size(at position: Int) -> Int { entries[position].value?.sizeBound ?? 0 }
 
-    private mutating func noteToggle(of key: Key) {
+    private mutating func noteToggle(of key: GrepvineKey) {
         if !visibleListings.isEmpty { toggledKeys.append(key) }
     }
 }
@@ -435,7 +440,7 @@ extension TransactionContext {
     /// Declares the keys whose entire values the command will process, and counts their elements
     /// before any chunk is loaded. Each existing key counts as at least `minCount`.
     mutating func prepare(inputs keys: [[UInt8]], minCount: Int = 1) throws(CommandFailure) {
-        try prepare(keys.map { Key($0) })
+        try prepare(keys.map { GrepvineKey($0) })
         for key in keys {
             guard let value = try parsed(key) else { continue }
             // Bitmaps are combined with vector instructions.

@@ -8,22 +8,22 @@ struct VisibleKeys: Sendable {
         let command: String
     }
 
-    private(set) var keys: [Key]
+    private(set) var keys: [GrepvineKey]
     /// The number of the transaction's `toggledKeys` that have been applied.
     var updateCount: Int
     /// The index of each key in `keys`; nil until the first update.
-    private var indexes: [Key: Int]?
+    private var indexes: [GrepvineKey: Int]?
     /// The keys as they were when a scan began, and their indexes there in the order of SCAN.
-    private var snapshot: [Key] = []
+    private var snapshot: [GrepvineKey] = []
     private var order: ArraySlice<(hash: NameHashSortKey, index: Int)> = []
     private var hasNewKeys = true
 
-    init(_ keys: [Key], updateCount: Int) {
+    init(_ keys: [GrepvineKey], updateCount: Int) {
         self.keys = keys
         self.updateCount = updateCount
     }
 
-    mutating func update(_ key: Key, exists: Bool) {
+    mutating func update(_ key: GrepvineKey, exists: Bool) {
         if indexes == nil { indexes = Dictionary(zip(keys, keys.indices)) { first, _ in first } }
         if exists, indexes?[key] == nil {
             indexes?[key] = keys.count
@@ -38,7 +38,8 @@ struct VisibleKeys: Sendable {
     }
 
     /// Returns a page of SCAN and the next cursor. A scan omits keys that are added during it.
-    mutating func page(from start: NameHashSortKey, count: Int) -> ([Key], NameHashSortKey?) {
+    mutating func page(from start: NameHashSortKey, count: Int) -> ([GrepvineKey], NameHashSortKey?)
+    {
         if hasNewKeys, start.number == 0 || snapshot.isEmpty {
             let entries = keys.indices.map { (hash: NameHashSortKey(keys[$0].bytes), index: $0) }
             order = ArraySlice(entries.sorted { $0.hash < $1.hash })
@@ -46,7 +47,7 @@ struct VisibleKeys: Sendable {
         }
         while let first = order.first, !contains(snapshot[first.index]) { order.removeFirst() }
         let low = order.indices.partitionPoint { order[$0].hash < start }
-        var (found, previous): ([Key], NameHashSortKey) = ([], start)
+        var (found, previous): ([GrepvineKey], NameHashSortKey) = ([], start)
         for (hash, index) in order[low...] where contains(snapshot[index]) {
             // Keys with the same hash must be on the same page.
             if found.count >= count, hash != previous { return (found, hash) }
@@ -56,12 +57,12 @@ struct VisibleKeys: Sendable {
         return (found, nil)
     }
 
-    private func contains(_ key: Key) -> Bool { indexes == nil || indexes?[key] != nil }
+    private func contains(_ key: GrepvineKey) -> Bool { indexes == nil || indexes?[key] != nil }
 }
 
 extension KeySelection {
     /// Whether a listing includes a key that has this value.
-    func includes(_ key: Key, _ value: StoredValue?) -> Bool {
+    func includes(_ key: GrepvineKey, _ value: StoredValue?) -> Bool {
         guard let value, !value.contentType.isHidden else { return false }
         guard let database else { return true }
         guard let name = DatabaseKeyPrefix.name(of: key.bytes, in: database) else { return false }

@@ -58,10 +58,10 @@ package struct AccessReport: Hashable, Sendable, Codable {
         /// The name of a user, or the ID of a token.
         package var name: String
         package var rules: String
-        package var expiry: WallTime?
+        package var expiry: GrepvineTime?
         package var comment: String
 
-        package init(name: String, rules: String, expiry: WallTime?, comment: String) {
+        package init(name: String, rules: String, expiry: GrepvineTime?, comment: String) {
             (self.name, self.rules, self.expiry, self.comment) = (name, rules, expiry, comment)
         }
     }

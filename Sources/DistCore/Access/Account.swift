@@ -59,7 +59,7 @@ package struct Account: Hashable, Sendable {
     package var generation: UInt64 = 0
     /// For a token: the SHA-256 of its secret, its expiry and a description.
     package var secretDigest: [UInt8] = []
-    package var expiry: WallTime?
+    package var expiry: GrepvineTime?
     package var comment = ""
 
     package static let defaultName = "default"
@@ -157,7 +157,7 @@ extension Account {
         else { return nil }
         self.init(name: name)
         (self.generation, secretDigest) = (generation, digest)
-        expiry = Int64(lines[2]).map(WallTime.init(milliseconds:))
+        expiry = Int64(lines[2]).map(GrepvineTime.init(milliseconds:))
         self.comment = String(decoding: comment, as: UTF8.self)
         var fields = lines[4].split(separator: " ").map { [UInt8](hexadecimal: $0) }[...]
         while let first = fields.popFirst() {

@@ -52,15 +52,16 @@ package enum AccessDenial: Error, Hashable, Sendable {
     }
 
     /// Returns the failure for the Swift client and for HTTP.
-    package func failure(user: String) -> Failure {
+    package func failure(user: String) -> GrepvineFailure {
         switch self {
-        case .unauthenticated: Failure(.unauthenticated, message(user: user))
-        case .rateLimited: Failure(.rateLimited, message(user: user))
+        case .unauthenticated: GrepvineFailure(.unauthenticated, message(user: user))
+        case .rateLimited: GrepvineFailure(.rateLimited, message(user: user))
         case .key(let key):
-            Failure(
-                .permissionDenied, "User \(user) has no permissions to access the '\(Key(key))' key"
+            GrepvineFailure(
+                .permissionDenied,
+                "User \(user) has no permissions to access the '\(GrepvineKey(key))' key"
             )
-        default: Failure(.permissionDenied, message(user: user))
+        default: GrepvineFailure(.permissionDenied, message(user: user))
         }
     }
 

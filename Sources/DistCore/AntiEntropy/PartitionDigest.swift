@@ -18,17 +18,17 @@ package struct PartitionDigest: Hashable, Sendable {
 
     package static let empty = PartitionDigest()
 
-    package mutating func add(key: RawSpan, version: Version) {
+    package mutating func add(key: RawSpan, version: GrepvineVersion) {
         add(Self.fingerprint(key: key, version: version))
     }
 
     /// Removes a record, which must have been added before.
-    package mutating func remove(key: RawSpan, version: Version) {
+    package mutating func remove(key: RawSpan, version: GrepvineVersion) {
         remove(Self.fingerprint(key: key, version: version))
     }
 
     /// Replaces one version of a key with another, hashing the key only once.
-    package mutating func replace(key: RawSpan, old: Version, new: Version) {
+    package mutating func replace(key: RawSpan, old: GrepvineVersion, new: GrepvineVersion) {
         let hashes = Self.hashes(key)
         remove(Self.fingerprint(hashes, old))
         add(Self.fingerprint(hashes, new))
@@ -36,7 +36,9 @@ package struct PartitionDigest: Hashable, Sendable {
 
     /// The 128-bit hash of a (key, version) pair. The seeds are fixed, so it is the same on every
     /// node.
-    package static func fingerprint(key: RawSpan, version: Version) -> (low: UInt64, high: UInt64) {
+    package static func fingerprint(key: RawSpan, version: GrepvineVersion) -> (
+        low: UInt64, high: UInt64
+    ) {
         fingerprint(hashes(key), version)
     }
 
@@ -71,7 +73,7 @@ package struct PartitionDigest: Hashable, Sendable {
 
     @inline(__always)
     private static func fingerprint(
-        _ hashes: (UInt64, UInt64), _ version: Version
+        _ hashes: (UInt64, UInt64), _ version: GrepvineVersion
     ) -> (low: UInt64, high: UInt64) {
         let clock = version.clock.rawValue
         let origin = version.origin

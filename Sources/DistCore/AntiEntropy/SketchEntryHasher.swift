@@ -1,7 +1,7 @@
 /// Computes the 64-bit ID of a (key, version) pair for set reconciliation. Each exchange uses a new
 /// random salt, so collisions cannot be prepared in advance and do not persist.
 package enum SketchEntryHasher {
-    package static func of(key: RawSpan, version: Version, salt: UInt64) -> UInt64 {
+    package static func of(key: RawSpan, version: GrepvineVersion, salt: UInt64) -> UInt64 {
         of(PartitionDigest.fingerprint(key: key, version: version), salt: salt)
     }
 

@@ -80,7 +80,7 @@ package struct ByteDelta {
 
 /// A value as its difference from one version of a record, the *base*.
 package struct ValueDelta: Hashable, Sendable {
-    package let baseVersion: Version
+    package let baseVersion: GrepvineVersion
     /// The hash of the base's value. Without it, a damaged base would yield a record that differs
     /// from the other replicas' under the same version.
     package let baseHash: UInt64
@@ -92,14 +92,15 @@ package struct ValueDelta: Hashable, Sendable {
     package static let maxBaseRatio = 16
     private static let maxSize = 64 << 10
 
-    package init(baseVersion: Version, baseHash: UInt64, encoded: [UInt8]) {
+    package init(baseVersion: GrepvineVersion, baseHash: UInt64, encoded: [UInt8]) {
         (self.baseVersion, self.baseHash, self.encoded) = (baseVersion, baseHash, encoded)
     }
 
     /// Returns nil if the delta would save less than half of the value, or be larger than 64 KiB.
     ///
     /// - Parameter overhead: The bytes that are needed to name the base.
-    package init?(_ value: RawSpan, against base: RawSpan, version: Version, overhead: Int) {
+    package init?(_ value: RawSpan, against base: RawSpan, version: GrepvineVersion, overhead: Int)
+    {
         let maxSize = min(value.byteCount / 2, Self.maxSize) - overhead
         guard base.byteCount <= value.byteCount * Self.maxBaseRatio,
             let delta = ByteDelta(from: base, to: value, maxSize: maxSize)

@@ -33,9 +33,9 @@ package struct ByteReader: Sendable {
         return NodeID(high: high, low: low)
     }
 
-    package mutating func readVersion() -> Version? {
+    package mutating func readVersion() -> GrepvineVersion? {
         guard let clock = readUInt64(), let origin = readUInt64() else { return nil }
-        return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
+        return GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 
     package mutating func read(count: Int) -> ArraySlice<UInt8>? {

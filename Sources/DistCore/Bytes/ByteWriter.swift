@@ -31,7 +31,7 @@ package struct ByteWriter: Sendable {
 
     package mutating func write(_ node: NodeID) { write(node.high, node.low) }
 
-    package mutating func write(_ version: Version) {
+    package mutating func write(_ version: GrepvineVersion) {
         write(version.clock.rawValue, version.origin)
     }
 

@@ -10,15 +10,15 @@ package struct CommitRecord: Hashable, Sendable {
         /// index, and with it the key under which the commit record is stored.
         package let index: UInt32
         /// The first ballot of the attempt, which is unique to it.
-        package let ballot: Version
+        package let ballot: GrepvineVersion
 
-        package init(partition: Partition, index: UInt32, ballot: Version) {
+        package init(partition: Partition, index: UInt32, ballot: GrepvineVersion) {
             self.partition = partition
             self.index = index
             self.ballot = ballot
         }
 
-        package var key: Key {
+        package var key: GrepvineKey {
             InternalKey.key(
                 in: partition, suffix: Array("t\(ballot.origin.hexadecimal)-\(index)".utf8))
         }
@@ -32,12 +32,12 @@ package struct CommitRecord: Hashable, Sendable {
     /// The records to write, with their final versions. Those in `deltas` have no value.
     package private(set) var records: [Record]
     /// The values that are given as differences from the ones that the transaction has read.
-    package private(set) var deltas: [Key: ValueDelta] = [:]
+    package private(set) var deltas: [GrepvineKey: ValueDelta] = [:]
 
     /// The flag in the length of an entry that has a delta.
     private static let hasDelta: UInt32 = 1 << 31
 
-    package init(id: ID, records: [Record], deltas: [Key: ValueDelta] = [:]) {
+    package init(id: ID, records: [Record], deltas: [GrepvineKey: ValueDelta] = [:]) {
         (self.id, self.records) = (id, records)
         for index in records.indices where !deltas.isEmpty {
             guard let delta = deltas[records[index].key] else { continue }
@@ -103,7 +103,7 @@ extension CommitRecord.ID {
     }
 
     /// Unpacks an ID. Returns nil if the partition number is out of range.
-    package init?(packed: UInt64, ballot: Version) {
+    package init?(packed: UInt64, ballot: GrepvineVersion) {
         guard packed >> 32 < Partition.count else { return nil }
         self.init(
             partition: Partition(number: UInt16(packed >> 32)),

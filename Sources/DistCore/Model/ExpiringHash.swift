@@ -3,9 +3,9 @@ package struct ExpiringHash {
     private static var tab: UInt8 { UInt8(ascii: "\t") }
     private static var lineFeed: UInt8 { UInt8(ascii: "\n") }
 
-    package private(set) var lastFieldExpiry = WallTime(milliseconds: .min)
+    package private(set) var lastFieldExpiry = GrepvineTime(milliseconds: .min)
     /// The time in the fourth column of the last line, if there is one.
-    package private(set) var keyExpiry: WallTime?
+    package private(set) var keyExpiry: GrepvineTime?
     private let lines: [UInt8]
     /// The offset at which the third column of the last line ends.
     private var endOfFields = 0
@@ -20,7 +20,7 @@ package struct ExpiringHash {
             if column >= 2 {
                 let digits = String(decoding: lines[start..<index], as: UTF8.self)
                 guard let number = Int64(digits) else { return nil }
-                let time = WallTime(milliseconds: number)
+                let time = GrepvineTime(milliseconds: number)
                 keyExpiry = column == 2 ? nil : time
                 if column == 2 {
                     (lastFieldExpiry, endOfFields) = (max(lastFieldExpiry, time), index)
@@ -33,7 +33,7 @@ package struct ExpiringHash {
     }
 
     /// Returns the text with the given time in the fourth column, or without that column.
-    package func text(keyExpiry time: WallTime?) -> [UInt8] {
+    package func text(keyExpiry time: GrepvineTime?) -> [UInt8] {
         guard time != keyExpiry else { return lines }
         var text = Array(lines[..<endOfFields])
         if let time { text += [Self.tab] + String(time.milliseconds).utf8 }

@@ -33,7 +33,7 @@ public struct GrepvineAddress: Hashable, Comparable, Sendable, Codable {
     }
 }
 
-extension Address: CustomStringConvertible {
+extension GrepvineAddress: CustomStringConvertible {
     /// The address as `host:port`, or `[address]:port` for IPv6.
     public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }

@@ -18,7 +18,7 @@ public struct GrepvineKey: Hashable, Sendable, Codable {
     public init(_ text: some StringProtocol) { bytes = Array(text.utf8) }
 }
 
-extension Key {
+extension GrepvineKey {
     /// Returns whether both keys have the same bytes.
     public static func == (left: GrepvineKey, right: GrepvineKey) -> Bool {
         left.bytes.withRawSpan { one in right.bytes.withRawSpan { one.hasSameBytes(as: $0) } }
@@ -30,7 +30,7 @@ extension Key {
     }
 }
 
-extension Key: Comparable {
+extension GrepvineKey: Comparable {
     /// Orders keys lexicographically by their bytes.
     public static func < (left: GrepvineKey, right: GrepvineKey) -> Bool {
         left.bytes.withRawSpan { one in right.bytes.withRawSpan { precedes(one, $0) } }
@@ -46,7 +46,7 @@ extension Key: Comparable {
     }
 }
 
-extension Key: ExpressibleByStringInterpolation, CustomStringConvertible {
+extension GrepvineKey: ExpressibleByStringInterpolation, CustomStringConvertible {
     /// Creates a key from the UTF-8 encoding of a string literal.
     public init(stringLiteral text: String) { self.init(text) }
 

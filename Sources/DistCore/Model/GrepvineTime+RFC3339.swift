@@ -1,4 +1,4 @@
-extension WallTime {
+extension GrepvineTime {
     /// The time in UTC, such as `2026-01-02T03:04:05.678Z`. Valid only for the years 0 to 9999.
     package var rfc3339: String {
         let day = 86_400_000 as Int64

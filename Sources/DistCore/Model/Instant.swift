@@ -42,7 +42,7 @@ public struct GrepvineTime: Hashable, Comparable, Sendable, Codable {
     /// overflowing.
     public static func + (left: GrepvineTime, right: Duration) -> GrepvineTime {
         let (sum, overflow) = left.milliseconds.addingReportingOverflow(right.wholeMilliseconds)
-        return WallTime(milliseconds: overflow ? (right < .zero ? .min : .max) : sum)
+        return GrepvineTime(milliseconds: overflow ? (right < .zero ? .min : .max) : sum)
     }
 
     /// Returns the duration from `right` to `left`, which is negative if `left` is earlier.
@@ -56,11 +56,11 @@ public struct GrepvineTime: Hashable, Comparable, Sendable, Codable {
 /// expiry.
 package struct MonotonicAndWallTime: Hashable, Sendable {
     package let instant: Instant
-    package let wall: WallTime
+    package let wall: GrepvineTime
     /// The time since `wall`, in 1/65,536 of a millisecond; 0 if it is unknown.
     package let wallFraction: UInt16
 
-    package init(instant: Instant, wall: WallTime, wallFraction: UInt16 = 0) {
+    package init(instant: Instant, wall: GrepvineTime, wallFraction: UInt16 = 0) {
         self.instant = instant
         self.wall = wall
         self.wallFraction = wallFraction

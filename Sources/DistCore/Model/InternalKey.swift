@@ -25,12 +25,12 @@ package enum InternalKey {
         key.first == 0xff && key.starts(with: prefix)
     }
 
-    static func key(in partition: Partition, suffix: [UInt8]) -> Key {
-        Key(prefixes[Int(partition.number)] + suffix)
+    static func key(in partition: Partition, suffix: [UInt8]) -> GrepvineKey {
+        GrepvineKey(prefixes[Int(partition.number)] + suffix)
     }
 
     /// Returns the key of a chunk, which is in the same partition as its collection.
-    package static func chunk(_ name: [UInt8], of collection: Key) -> Key {
+    package static func chunk(_ name: [UInt8], of collection: GrepvineKey) -> GrepvineKey {
         var key: [UInt8] = []
         key.reserveCapacity(maxChunkOverhead + name.count + collection.bytes.count)
         key += prefixes[Int(Partition(of: collection).number)]
@@ -38,18 +38,18 @@ package enum InternalKey {
         key += name
         key.append(separator)
         key += collection.bytes
-        return Key(key)
+        return GrepvineKey(key)
     }
 
     /// Returns the key of a system record. Its name selects the partition, and its suffix is `s`
     /// and the name.
-    static func systemRecord(_ name: String) -> Key {
-        key(in: Partition(of: Key(name)), suffix: [systemMarker] + name.utf8)
+    static func systemRecord(_ name: String) -> GrepvineKey {
+        key(in: Partition(of: GrepvineKey(name)), suffix: [systemMarker] + name.utf8)
     }
 
     /// Returns the key of the system record with the lease for computing or locking `key`, in that
     /// key's partition. Its name has a 128-bit hash of the key, so that its size is fixed.
-    package static func lease(of key: Key, isLock: Bool = false) -> Key {
+    package static func lease(of key: GrepvineKey, isLock: Bool = false) -> GrepvineKey {
         let hash = SipHash.hash(key.bytes, SipHash.Key(low: 0, high: 0))
         let name = (isLock ? "lock:" : "lease:") + "\(hash.high.hexadecimal)\(hash.low.hexadecimal)"
         return self.key(in: Partition(of: key), suffix: [systemMarker] + name.utf8)
@@ -63,11 +63,11 @@ package enum InternalKey {
     }
 
     /// Splits the key of a chunk into its parts. Returns nil for any other key.
-    package static func parseChunk(_ key: [UInt8]) -> (collection: Key, name: [UInt8])? {
+    package static func parseChunk(_ key: [UInt8]) -> (collection: GrepvineKey, name: [UInt8])? {
         guard contains(key), let tagEnd = key.firstIndex(of: UInt8(ascii: "}")),
             let nameEnd = key[tagEnd...].firstIndex(of: separator), key[tagEnd + 1] == chunkMarker
         else { return nil }
-        return (Key(Array(key[(nameEnd + 1)...])), Array(key[(tagEnd + 2)..<nameEnd]))
+        return (GrepvineKey(Array(key[(nameEnd + 1)...])), Array(key[(tagEnd + 2)..<nameEnd]))
     }
 
     /// Returns where the key of the collection starts in the key of a chunk, without allocating.
@@ -86,7 +86,7 @@ package enum InternalKey {
         var hashTags = Array(repeating: -1, count: Partition.count)
         var (missing, number) = (Partition.count, 0)
         while missing > 0 {
-            let partition = Int(Partition(of: Key("\(number)")).number)
+            let partition = Int(Partition(of: GrepvineKey("\(number)")).number)
             if hashTags[partition] < 0 {
                 hashTags[partition] = number
                 missing -= 1
@@ -97,7 +97,7 @@ package enum InternalKey {
     }()
 }
 
-extension Key {
+extension GrepvineKey {
     /// Whether a client may use these bytes as a key.
     package static func isValid(_ key: UnsafeRawBufferPointer) -> Bool {
         unsafe !key.isEmpty && key.count <= maxLength && !InternalKey.contains(key)

@@ -75,7 +75,7 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable, Codable
     }
 
     /// The unchunked equivalent of this type, which is the type that clients see.
-    package var unchunked: ContentType {
+    package var unchunked: GrepvineContentType {
         switch self {
         case .chunkedList: .list
         case .chunkedHash: .hash
@@ -107,18 +107,19 @@ package struct Record: Hashable, Sendable {
     package static let maxValueSize = 16 << 20
     package static let defaultMaxValueSize = 8 << 20
 
-    package var key: Key
-    package var version: Version
+    package var key: GrepvineKey
+    package var version: GrepvineVersion
     package var kind: RecordKind
     /// From this time on, the record is treated as a tombstone with the same version.
-    package var expiry: WallTime?
-    package var contentType: ContentType
+    package var expiry: GrepvineTime?
+    package var contentType: GrepvineContentType
     /// The value's bytes; empty for a tombstone.
     package var value: [UInt8]
 
     package init(
-        key: Key, version: Version, kind: RecordKind = .value, expiry: WallTime? = nil,
-        contentType: ContentType = .bytes, value: [UInt8] = []
+        key: GrepvineKey, version: GrepvineVersion, kind: RecordKind = .value,
+        expiry: GrepvineTime? = nil,
+        contentType: GrepvineContentType = .bytes, value: [UInt8] = []
     ) {
         self.key = key
         self.version = version
@@ -128,16 +129,16 @@ package struct Record: Hashable, Sendable {
         self.value = value
     }
 
-    package static func tombstone(_ key: Key, _ version: Version) -> Record {
+    package static func tombstone(_ key: GrepvineKey, _ version: GrepvineVersion) -> Record {
         Record(key: key, version: version, kind: .tombstone)
     }
 
-    package func isExpired(at time: WallTime) -> Bool {
+    package func isExpired(at time: GrepvineTime) -> Bool {
         if let expiry { expiry <= time } else { false }
     }
 
     /// Whether the record is a value that has not expired at `time`.
-    package func isLive(at time: WallTime) -> Bool { kind == .value && !isExpired(at: time) }
+    package func isLive(at time: GrepvineTime) -> Bool { kind == .value && !isExpired(at: time) }
 }
 
 /// Byte offsets and flag bits of an encoded record, as used in memory segments, log files and
@@ -211,7 +212,8 @@ extension Record {
     /// Encodes the record into the first `encodedSize` bytes of a buffer.
     package func encode(to bytes: UnsafeMutableRawBufferPointer) {
         precondition(
-            !key.bytes.isEmpty && key.bytes.count <= Key.maxLength && value.count <= UInt32.max,
+            !key.bytes.isEmpty && key.bytes.count <= GrepvineKey.maxLength
+                && value.count <= UInt32.max,
             "cannot encode a record with a \(key.bytes.count)-byte key and a"
                 + " \(value.count)-byte value")
         // Safe: all offsets are below `encodedSize`.
@@ -243,7 +245,7 @@ extension Record {
 
     /// Encodes an expiry time, clamped to at least 1 ms after the Unix epoch because the format
     /// requires a positive value.
-    private static func encodedExpiry(_ expiry: WallTime) -> UInt64 {
+    private static func encodedExpiry(_ expiry: GrepvineTime) -> UInt64 {
         UInt64(bitPattern: max(1, expiry.milliseconds))
     }
 
@@ -251,7 +253,7 @@ extension Record {
     /// checksum is not verified, because the enclosing frame has its own.
     ///
     /// - Parameter expected: A key whose storage the record shares if it has that key.
-    package init?(decoding bytes: RawSpan, expecting expected: Key? = nil) {
+    package init?(decoding bytes: RawSpan, expecting expected: GrepvineKey? = nil) {
         guard bytes.byteCount > RecordLayout.headerSize else { return nil }
         let valueLength = Int(UInt32(littleEndian: bytes.loadUInt32(RecordLayout.valueLength)))
         let keyLength = bytes.loadUInt16(RecordLayout.keyLength)
@@ -274,13 +276,13 @@ extension Record {
         else { return nil }
         self.init(
             key: key.key(reusing: expected),
-            version: Version(
+            version: GrepvineVersion(
                 clock: HybridTimestamp(
                     rawValue: UInt64(littleEndian: bytes.loadUInt64(RecordLayout.clock))),
                 origin: UInt64(littleEndian: bytes.loadUInt64(RecordLayout.origin))),
             kind: flags & RecordLayout.isTombstone == 0 ? .value : .tombstone,
-            expiry: expires ? WallTime(milliseconds: expiry) : nil,
-            contentType: ContentType(rawValue: bytes[RecordLayout.contentType]),
+            expiry: expires ? GrepvineTime(milliseconds: expiry) : nil,
+            contentType: GrepvineContentType(rawValue: bytes[RecordLayout.contentType]),
             value: bytes.extracting(valueStart..<end).array)
     }
 }
@@ -299,10 +301,10 @@ extension RawSpan {
     }
 
     /// Returns the bytes as a key: `known` if it is equal, and otherwise a copy.
-    fileprivate func key(reusing known: Key?) -> Key {
+    fileprivate func key(reusing known: GrepvineKey?) -> GrepvineKey {
         guard let known, known.bytes.count == byteCount,
             known.bytes.withRawSpan({ commonPrefixLength(with: $0) }) == byteCount
-        else { return Key(array) }
+        else { return GrepvineKey(array) }
         return known
     }
 

@@ -28,7 +28,7 @@ package struct InvalidationBatch: Hashable, Sendable {
     /// The number of this batch on its connection, starting at 1.
     package var sequence: UInt64
     /// The invalidated keys; empty if `dropsAll` is set.
-    package var keys: [Key]
+    package var keys: [GrepvineKey]
     /// Whether every key of the connection is invalidated.
     package var dropsAll: Bool
     /// The time at which the other keys were current, relative to the arrival of the poll at the
@@ -37,7 +37,9 @@ package struct InvalidationBatch: Hashable, Sendable {
     /// second, until the node invalidates their keys.
     package var currentAt: Duration
 
-    package init(sequence: UInt64, keys: [Key] = [], dropsAll: Bool = false, currentAt: Duration) {
+    package init(
+        sequence: UInt64, keys: [GrepvineKey] = [], dropsAll: Bool = false, currentAt: Duration
+    ) {
         self.sequence = sequence
         self.keys = keys
         self.dropsAll = dropsAll

@@ -2,7 +2,7 @@
 package struct InvalidationPoll: Sendable {
     /// A batch of invalidations, with its time on the client's clock.
     package struct Update: Hashable, Sendable {
-        package var keys: [Key]
+        package var keys: [GrepvineKey]
         package var dropsAll: Bool
         /// The time at which the connection's other keys were current.
         package var currentAt: Instant

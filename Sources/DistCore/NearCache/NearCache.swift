@@ -18,14 +18,14 @@ package struct NearCache: Sendable {
         let request: UInt64
         let connection: UInt64
         let sentAt: Instant
-        let atLeast: Version
+        let atLeast: GrepvineVersion
         var isInvalidated = false
         /// The newest version that another read has returned.
-        var newestSeen = Version.zero
+        var newestSeen = GrepvineVersion.zero
         /// Whether another read has found the key absent, which has no version to compare.
         var hasSeenAbsence = false
 
-        func admits(_ entry: Entry?) -> Bool {
+        func admits(_ entry: GrepvineEntry?) -> Bool {
             guard !isInvalidated else { return false }
             guard let entry else { return newestSeen == .zero }
             // A chunked collection is only a list of chunks, which may be gone at the next read.
@@ -41,7 +41,7 @@ package struct NearCache: Sendable {
     private var table: NearCacheTable
     private var holders: [Holder] = []
     /// At most one for each key, and none for a cached key. The caller limits the reads in flight.
-    private var fills: [Key: Fill] = [:]
+    private var fills: [GrepvineKey: Fill] = [:]
     private var counters = GrepvineNearCacheStatistics()
 
     /// - Parameters:
@@ -65,8 +65,8 @@ package struct NearCache: Sendable {
     ///
     /// - Parameter hash: The key's `FastHash` with this cache's seed.
     package mutating func lookup(
-        _ key: RawSpan, hash: UInt64, atLeast: Version?, at now: Instant
-    ) -> Entry?? {
+        _ key: RawSpan, hash: UInt64, atLeast: GrepvineVersion?, at now: Instant
+    ) -> GrepvineEntry?? {
         if let slot = table.slot(of: key, hash: hash), now < table[slot].expiresAt,
             table[slot].version >= atLeast ?? .zero
         {
@@ -91,13 +91,14 @@ package struct NearCache: Sendable {
 
     /// Whether a read that missed should be sent as a tracked read. If not, another one is about to
     /// store the key.
-    package func wantsFill(of key: Key, at now: Instant) -> Bool {
+    package func wantsFill(of key: GrepvineKey, at now: Instant) -> Bool {
         fills[key].map { $0.sentAt + Self.fillTimeout <= now } ?? true
     }
 
     /// Records that a tracked read is being sent. `request` identifies it among all connections.
     package mutating func beginFill(
-        of key: Key, atLeast: Version?, request: UInt64, on connection: UInt64, at now: Instant
+        of key: GrepvineKey, atLeast: GrepvineVersion?, request: UInt64, on connection: UInt64,
+        at now: Instant
     ) {
         remove(key)
         fills[key] = Fill(
@@ -108,7 +109,7 @@ package struct NearCache: Sendable {
     ///
     /// - Parameter clusterTime: The node's time when it sent the response.
     package mutating func endFill(
-        of key: Key, request: UInt64, response: Response, clusterTime: WallTime
+        of key: GrepvineKey, request: UInt64, response: Response, clusterTime: GrepvineTime
     ) {
         guard let fill = fills[key], fill.request == request else { return }
         fills[key] = nil
@@ -169,7 +170,7 @@ package struct NearCache: Sendable {
         holders[holder] = Holder()
     }
 
-    private mutating func observe(_ entry: Entry?, of key: Key) {
+    private mutating func observe(_ entry: GrepvineEntry?, of key: GrepvineKey) {
         if !fills.isEmpty, var fill = fills[key] {
             fill.newestSeen = max(fill.newestSeen, entry?.version ?? .zero)
             fill.hasSeenAbsence = fill.hasSeenAbsence || entry == nil
@@ -199,15 +200,15 @@ package struct NearCache: Sendable {
         return free
     }
 
-    private mutating func remove(_ key: Key) {
+    private mutating func remove(_ key: GrepvineKey) {
         if let slot = slot(of: key) { table.remove(at: slot) }
     }
 
-    private func slot(of key: Key) -> Int? {
+    private func slot(of key: GrepvineKey) -> Int? {
         key.bytes.withRawSpan { table.slot(of: $0, hash: hash(of: key)) }
     }
 
-    package func hash(of key: Key) -> UInt64 {
+    package func hash(of key: GrepvineKey) -> UInt64 {
         key.bytes.withRawSpan { FastHash.hash($0, seed: seed) }
     }
 }

@@ -1,7 +1,7 @@
 /// The keys that a client's own request reads or may change, as its near cache needs to know them.
 package enum NearCacheEffect: Hashable, Sendable {
-    case reads(Key)
-    case writes(Key)
+    case reads(GrepvineKey)
+    case writes(GrepvineKey)
     /// The request may change keys that the client cannot name, such as those of an ingest.
     case writesAnyKey
 
@@ -20,7 +20,7 @@ package enum NearCacheEffect: Hashable, Sendable {
     }
 
     /// The only key concerned, if there is one.
-    package var key: Key? {
+    package var key: GrepvineKey? {
         switch self {
         case .reads(let key), .writes(let key): key
         case .writesAnyKey: nil

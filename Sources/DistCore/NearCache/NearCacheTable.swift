@@ -9,9 +9,9 @@ struct NearCacheTable: Sendable {
         var key: [UInt8] = []
         var hash: UInt64 = 0
         /// Nil if the key is cached as absent.
-        var entry: Entry?
+        var entry: GrepvineEntry?
         /// The entry's version, or a version that an absent key is known to have reached.
-        var version = Version.zero
+        var version = GrepvineVersion.zero
         /// The end of the time for which the item's own read vouches.
         var usableUntil = Instant.start
         var expiresAt = Instant.distantFuture

@@ -11,7 +11,7 @@ package struct Member: Hashable, Sendable {
     package var id: NodeID
     package var name: String
     /// The address for RPC (TCP) and gossip (UDP).
-    package var address: Address
+    package var address: GrepvineAddress
     package var respPort: UInt16
     package var httpPort: UInt16
     /// A number that increases with every start of the node.
@@ -27,7 +27,8 @@ package struct Member: Hashable, Sendable {
     package var state: State
 
     package init(
-        id: NodeID, name: String, address: Address, respPort: UInt16 = 0, httpPort: UInt16 = 0,
+        id: NodeID, name: String, address: GrepvineAddress, respPort: UInt16 = 0,
+        httpPort: UInt16 = 0,
         bootEpoch: UInt64 = 0, zone: String = "", host: String = "", weight: UInt16 = 100,
         state: State = .active
     ) {

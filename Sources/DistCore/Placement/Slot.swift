@@ -10,7 +10,7 @@ package struct Slot: Hashable, Comparable, Sendable, Validated {
         self.number = number
     }
 
-    package init(of key: Key) { self = key.bytes.withRawSpan { Slot(of: $0) } }
+    package init(of key: GrepvineKey) { self = key.bytes.withRawSpan { Slot(of: $0) } }
 
     /// Computes the slot of a stored key. A name has the same slot in every database.
     package init(of key: RawSpan) {
@@ -59,7 +59,7 @@ package struct Partition: Hashable, Comparable, Sendable, Validated {
         self.number = number
     }
 
-    package init(of key: Key) { self = Slot(of: key).partition }
+    package init(of key: GrepvineKey) { self = Slot(of: key).partition }
 
     package static func < (left: Partition, right: Partition) -> Bool {
         left.number < right.number

@@ -199,7 +199,7 @@ extension Topology {
     }
 
     /// The number of owners whose replies a request for the partition needs at this level.
-    package func repliesNeeded(at level: Consistency, for partition: Partition) -> Int {
+    package func repliesNeeded(at level: GrepvineConsistency, for partition: Partition) -> Int {
         level.required(of: owners.range(of: partition).count, under: quorumRule(of: partition))
     }
 
@@ -358,7 +358,7 @@ extension Topology {
     }
 
     /// Returns this topology with the address that `address` gives for each member, if any.
-    package func withAddresses(_ address: (Member) -> Address?) -> Topology {
+    package func withAddresses(_ address: (Member) -> GrepvineAddress?) -> Topology {
         var changed = members
         for (index, member) in members.enumerated() {
             changed[index].address = address(member) ?? member.address

@@ -10,7 +10,8 @@ package struct LocalQuorum: Hashable, Sendable {
     ///   is then a majority of the zone's owners both before and after the move (rule M2).
     package init(owners: [NodeID], isJoint: Bool = false) {
         self.owners = owners
-        size = Consistency.quorum.required(of: owners.count, under: isJoint ? .joint : .majority)
+        size = GrepvineConsistency.quorum.required(
+            of: owners.count, under: isJoint ? .joint : .majority)
     }
 }
 

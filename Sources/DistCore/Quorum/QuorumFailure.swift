@@ -1,8 +1,8 @@
 /// Describes why a read or write did not reach its consistency level, and whether it may have been
 /// applied (rules W4, W5).
 package struct QuorumFailure: Hashable, Sendable {
-    package var code: Failure.Code
-    package var level: Consistency
+    package var code: GrepvineFailure.Code
+    package var level: GrepvineConsistency
     /// Number of replicas that replied successfully. The level requires `needed` of the `owners`
     /// replicas.
     package var reached: Int
@@ -13,7 +13,7 @@ package struct QuorumFailure: Hashable, Sendable {
     /// True if the operation was not applied and never will be.
     package var isDefinite: Bool
     /// The version of a write that may have been applied. A retry with this version is idempotent.
-    package var version: Version?
+    package var version: GrepvineVersion?
     /// The highest topology epoch with which a replica rejected the request. Fetch that topology
     /// before retrying (rule P4).
     package var epoch: UInt64?
@@ -21,8 +21,9 @@ package struct QuorumFailure: Hashable, Sendable {
     package var outOfSpace: [NodeID]
 
     package init(
-        code: Failure.Code, level: Consistency, reached: Int, needed: Int, owners: Int,
-        missing: [NodeID], isDefinite: Bool, version: Version? = nil, epoch: UInt64? = nil,
+        code: GrepvineFailure.Code, level: GrepvineConsistency, reached: Int, needed: Int,
+        owners: Int,
+        missing: [NodeID], isDefinite: Bool, version: GrepvineVersion? = nil, epoch: UInt64? = nil,
         outOfSpace: [NodeID] = []
     ) {
         self.outOfSpace = outOfSpace
@@ -40,7 +41,7 @@ package struct QuorumFailure: Hashable, Sendable {
     /// Returns a failure if too few replicas are live for `level`, otherwise nil. The coordinator
     /// then fails the request without sending anything (rule W5).
     package static func ifUnavailable(
-        owners: [NodeID], rule: QuorumRule = .majority, level: Consistency,
+        owners: [NodeID], rule: QuorumRule = .majority, level: GrepvineConsistency,
         local: LocalQuorum? = nil,
         isLive: (NodeID) -> Bool
     ) -> QuorumFailure? {
@@ -57,13 +58,13 @@ package struct QuorumFailure: Hashable, Sendable {
     /// Converts this to the failure that clients see. `name` supplies the display names of the
     /// missing replicas, and `remedy` follows the cause in the message.
     package func failure(remedy: String? = nil, naming name: (NodeID) -> String = \.short)
-        -> Failure
+        -> GrepvineFailure
     {
         let cause = cause(naming: name) + (remedy.map { "; \($0)" } ?? "")
-        if code == .stale { return Failure(code, cause) }
+        if code == .stale { return GrepvineFailure(code, cause) }
         // No version means that no write was attempted, so the message need not say if it applied.
-        if version == nil, isDefinite { return Failure(code, cause, epoch: epoch) }
-        return Failure(
+        if version == nil, isDefinite { return GrepvineFailure(code, cause, epoch: epoch) }
+        return GrepvineFailure(
             code, cause: cause, outcome: isDefinite ? .notApplied : .unknown, version: version,
             epoch: epoch)
     }
@@ -95,7 +96,7 @@ package struct QuorumFailure: Hashable, Sendable {
     private static func list(_ names: [String]) -> String { names.joined(separator: ", ") }
 }
 
-extension Consistency {
+extension GrepvineConsistency {
     /// Like `repliesNeeded(of:)`, but at least 1, so that zero replies never satisfy a level.
     package func required(of owners: Int) -> Int { max(1, repliesNeeded(of: owners)) }
 }

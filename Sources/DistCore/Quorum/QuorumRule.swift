@@ -11,7 +11,7 @@ package struct QuorumRule: Hashable, Sendable {
     let minSize: Int
 }
 
-extension Consistency {
+extension GrepvineConsistency {
     /// The number of replies that this level requires of `owners` replicas.
     package func required(of owners: Int, under rule: QuorumRule) -> Int {
         let usual = rule.isJoint ? required(of: owners - 1) + 1 : required(of: owners)

@@ -20,7 +20,7 @@ package struct ReadCoordinator: Sendable {
         case unreachable
         case overloaded
         case notOwner(epoch: UInt64)
-        case refused(Failure.Code)
+        case refused(GrepvineFailure.Code)
     }
 
     /// The action that the caller must take next.
@@ -40,15 +40,15 @@ package struct ReadCoordinator: Sendable {
     package enum Outcome: Hashable, Sendable {
         case value(Record)
         case absent
-        case tombstone(Version)
-        case expired(Version)
+        case tombstone(GrepvineVersion)
+        case expired(GrepvineVersion)
         /// The key has no value: a replica evicted data up to this version. Other replicas may
         /// still hold it briefly.
-        case evicted(Version)
+        case evicted(GrepvineVersion)
         case failed(QuorumFailure)
 
         /// The version of the value, tombstone or expired value; nil for other outcomes.
-        package var version: Version? {
+        package var version: GrepvineVersion? {
             switch self {
             case .value(let record): record.version
             case .tombstone(let version), .expired(let version): version
@@ -60,14 +60,14 @@ package struct ReadCoordinator: Sendable {
     /// The key's preference list: its owners, most preferred first.
     package let owners: [NodeID]
     package let rule: QuorumRule
-    package let level: Consistency
+    package let level: GrepvineConsistency
     /// The number of replies that the level requires.
     let needed: Int
     /// The number of leading `owners` that count towards the level. At LOCAL_QUORUM the owners in
     /// other zones follow them, and are queried only for the version `atLeast`.
     private let voterCount: Int
     /// The minimum acceptable version, which the client has already read or written (rule R4).
-    package let atLeast: Version
+    package let atLeast: GrepvineVersion
     /// The highest topology epoch in a `notOwner` rejection (rule P4).
     package private(set) var highestEpoch: UInt64?
     /// The newest reply that needs no further fetch: it includes the record, or has no value.
@@ -83,7 +83,7 @@ package struct ReadCoordinator: Sendable {
         var failure: ReplicaFailure?
         var repairState = RepairState.none
         /// The version whose repair the replica has rejected as too old.
-        var tooOld: Version?
+        var tooOld: GrepvineVersion?
     }
 
     /// The kind of reply that is outstanding from a replica.
@@ -105,9 +105,9 @@ package struct ReadCoordinator: Sendable {
     }
 
     package init(
-        owners: [NodeID], rule: QuorumRule = .majority, level: Consistency,
+        owners: [NodeID], rule: QuorumRule = .majority, level: GrepvineConsistency,
         local: LocalQuorum? = nil,
-        atLeast: Version = .zero
+        atLeast: GrepvineVersion = .zero
     ) {
         if let voters = local?.owners {
             self.owners = owners.filter(voters.contains) + owners.filter { !voters.contains($0) }
@@ -152,7 +152,7 @@ package struct ReadCoordinator: Sendable {
         case held
         /// The replica never held the version, because it has this newer one. An upper bound
         /// stands for the replica's purge horizon or eviction floor.
-        case superseded(Version)
+        case superseded(GrepvineVersion)
         /// The replica rejected the repair: it promised the key to a Paxos ballot above this
         /// read's.
         case promised
@@ -163,7 +163,7 @@ package struct ReadCoordinator: Sendable {
     /// level only if it held the version. If it already had a newer version instead, the read must
     /// not return the older one (rule W2) and resumes collecting replies.
     package mutating func repairCompleted(
-        _ version: Version, on owner: NodeID, _ result: RepairResult
+        _ version: GrepvineVersion, on owner: NodeID, _ result: RepairResult
     ) -> Step {
         guard case .repairing(let reply) = phase, reply.version == version,
             let index = owners.firstIndex(of: owner), replicas[index].repairState == .waiting
@@ -268,7 +268,7 @@ package struct ReadCoordinator: Sendable {
     }
 
     /// The highest version that any replica reported; `.zero` if none did.
-    package var highestVersion: Version {
+    package var highestVersion: GrepvineVersion {
         replicas.reduce(.zero) { max($0, $1.reply?.version ?? .zero) }
     }
 
@@ -366,7 +366,7 @@ package struct ReadCoordinator: Sendable {
     }
 
     /// Requests the value from the most preferred replica that holds `version`.
-    private mutating func fetch(_ version: Version) -> Step {
+    private mutating func fetch(_ version: GrepvineVersion) -> Step {
         let holders = replicas.indices.filter { replicas[$0].reply?.version == version }
         if holders.contains(where: { replicas[$0].awaits == .value }) { return .wait }
         return .send([makeRequest(holders[0], wantsValue: true)])
@@ -411,7 +411,7 @@ package struct ReadCoordinator: Sendable {
         }
     }
 
-    private var failureCode: Failure.Code {
+    private var failureCode: GrepvineFailure.Code {
         let failures = replicas.compactMap(\.failure)
         if failures.contains(where: { if case .notOwner = $0 { true } else { false } }) {
             return .notOwner
@@ -423,7 +423,7 @@ package struct ReadCoordinator: Sendable {
 
     /// Describes the failed read. A read never introduces new data, so its failure is always
     /// definite.
-    func quorumFailure(_ code: Failure.Code) -> QuorumFailure {
+    func quorumFailure(_ code: GrepvineFailure.Code) -> QuorumFailure {
         let isLate: (ReplicaState) -> Bool = { view in
             if case .repairing(let reply) = phase {
                 return view.repairState != .done && !view.holds(atLeast: reply.version)
@@ -445,13 +445,17 @@ extension ReadCoordinator.ReplicaState {
 
     /// Whether the replica is a candidate for read repair: it lacks `version`, has not failed, and
     /// has not been sent a repair.
-    func canRepair(_ version: Version) -> Bool {
+    func canRepair(_ version: GrepvineVersion) -> Bool {
         repairState == .none && reply?.version != version && failure == nil
     }
 
     var countsTowardsQuorum: Bool { reply.map { !$0.isRecovering } ?? false }
 
-    func holds(atLeast version: Version) -> Bool { reply.map { $0.version >= version } ?? false }
+    func holds(atLeast version: GrepvineVersion) -> Bool {
+        reply.map { $0.version >= version } ?? false
+    }
 
-    func holds(olderThan version: Version) -> Bool { reply.map { $0.version < version } ?? false }
+    func holds(olderThan version: GrepvineVersion) -> Bool {
+        reply.map { $0.version < version } ?? false
+    }
 }

@@ -16,7 +16,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
     }
 
     /// The version that the replica holds; `.zero` if the key is absent.
-    package var version: Version
+    package var version: GrepvineVersion
     package var state: State
     /// The full record, if it was requested and exists.
     package var record: Record?
@@ -31,7 +31,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
     package private(set) var stablePoint = HybridTimestamp(rawValue: 0)
 
     package init(
-        version: Version, state: State, record: Record? = nil, isRecovering: Bool = false
+        version: GrepvineVersion, state: State, record: Record? = nil, isRecovering: Bool = false
     ) {
         self.version = version
         self.state = state
@@ -51,13 +51,13 @@ package struct ReplicaReadReply: Hashable, Sendable {
         upTo clock: HybridTimestamp, isRecovering: Bool = false
     ) -> ReplicaReadReply {
         ReplicaReadReply(
-            version: Version.upperBound(clock), state: .evicted,
+            version: GrepvineVersion.upperBound(clock), state: .evicted,
             isRecovering: isRecovering)
     }
 
     /// Creates the reply of a replica that stores `record`.
     package init(
-        _ record: Record, at time: WallTime, withValue: Bool = true, isRecovering: Bool = false
+        _ record: Record, at time: GrepvineTime, withValue: Bool = true, isRecovering: Bool = false
     ) {
         let state: State =
             record.kind == .tombstone ? .tombstone : record.isExpired(at: time) ? .expired : .value
@@ -73,7 +73,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
     package var isStoredRecord: Bool { state != .absent && state != .evicted }
 
     /// The record that read repair sends to stale replicas; nil if the value was not fetched.
-    package func record(of key: Key) -> Record? {
+    package func record(of key: GrepvineKey) -> Record? {
         record ?? (state == .tombstone ? .tombstone(key, version) : nil)
     }
 }

@@ -6,10 +6,10 @@
 package struct WriteCoordinator: Sendable {
     package private(set) var owners: [NodeID]
     private var quorum: WriteQuorum
-    package let level: Consistency
+    package let level: GrepvineConsistency
     /// The owners that count at LOCAL_QUORUM. Whether a retry is safe still depends on all owners.
     package private(set) var local: LocalQuorum?
-    package let version: Version
+    package let version: GrepvineVersion
     package let kind: Kind
     /// The highest topology epoch in a `notOwner` rejection (rule P4).
     package private(set) var highestEpoch: UInt64?
@@ -30,14 +30,14 @@ package struct WriteCoordinator: Sendable {
     private var isAbandoned = false
     /// The version above this write's that a quorum read of the key returned, saved while the write
     /// is sent again to replicas that were recovering.
-    private var supersedingVersion: Version?
+    private var supersedingVersion: GrepvineVersion?
 
     /// Starts a write that is sent to all owners at once, except `deferredLocal`, which is written
     /// only at the `storeLocally` step.
     package init(
-        owners: [NodeID], rule: QuorumRule = .majority, level: Consistency,
+        owners: [NodeID], rule: QuorumRule = .majority, level: GrepvineConsistency,
         local: LocalQuorum? = nil,
-        version: Version, kind: Kind = .new, deferredLocal: NodeID? = nil
+        version: GrepvineVersion, kind: Kind = .new, deferredLocal: NodeID? = nil
     ) {
         self.owners = owners
         quorum = WriteQuorum(ownerCount: owners.count, rule: rule)
@@ -51,7 +51,7 @@ package struct WriteCoordinator: Sendable {
     /// Takes over a write that is already in flight, which `holders` have accepted and no replica
     /// has rejected. It was not sent to the `unreachable` owners.
     package init(
-        owners: [NodeID], level: Consistency, version: Version,
+        owners: [NodeID], level: GrepvineConsistency, version: GrepvineVersion,
         kind: Kind = .new, holders: [NodeID], unreachable: [NodeID] = [],
         deferredLocal: NodeID?, isFinished: Bool
     ) {
@@ -120,7 +120,7 @@ package struct WriteCoordinator: Sendable {
     /// A replica that accepted the write while recovering may be in sync by now, and a client may
     /// have read the write there. In that case the step is `wait`, and the caller sends the write
     /// to the `missing` owners again.
-    package mutating func receiveQuorumRead(_ current: Version) -> Step {
+    package mutating func receiveQuorumRead(_ current: GrepvineVersion) -> Step {
         guard needsQuorumRead else { return .wait }
         if current == version, level != .all { return finish(.written(version, acks: majority)) }
         // Until the local replica has replied, a read repair could still store the write there.
@@ -136,7 +136,7 @@ package struct WriteCoordinator: Sendable {
     }
 
     /// The highest version with which a replica superseded this write; `.zero` if there is none.
-    package var newestSuperseding: Version {
+    package var newestSuperseding: GrepvineVersion {
         replies.reduce(.zero) { newestSuperseding, reply in
             guard case .superseded(let version)? = reply, !version.isUpperBound else {
                 return newestSuperseding
@@ -146,7 +146,7 @@ package struct WriteCoordinator: Sendable {
     }
 
     /// Fails an unfinished write because its deadline has passed or further waiting is pointless.
-    package mutating func fail(_ reason: Failure.Code = .timedOut) -> Step {
+    package mutating func fail(_ reason: GrepvineFailure.Code = .timedOut) -> Step {
         isFinished ? .wait : finish(.failed(quorumFailure(reason)))
     }
 
@@ -176,9 +176,9 @@ package struct WriteCoordinator: Sendable {
         /// and ALL only once the transaction has ended, so the write must be sent again (rule C3).
         case acceptedWhileLocked
         /// The replica holds a higher version and never held this one.
-        case superseded(Version)
+        case superseded(GrepvineVersion)
         /// The replica holds a higher version and no longer knows whether it held this one earlier.
-        case supersededMayHaveHeld(Version)
+        case supersededMayHaveHeld(GrepvineVersion)
         /// The version is at or below the replica's purge horizon, the timestamp up to which
         /// tombstone GC blocks writes (rule T2). `wasNeverHeld` is true if it certainly never held
         /// the version.
@@ -189,7 +189,7 @@ package struct WriteCoordinator: Sendable {
         /// It can give a conclusive reply once that round has finished.
         case promised
         /// The replica rejected the write and stored nothing.
-        case refused(Failure.Code)
+        case refused(GrepvineFailure.Code)
         /// The request definitely did not reach the replica.
         case unreachable
         /// The request was sent, but no reply will arrive. The replica may have applied it.
@@ -219,10 +219,10 @@ package struct WriteCoordinator: Sendable {
     package enum Outcome: Hashable, Sendable {
         /// The consistency level was reached. `acks` replicas hold the version or one that
         /// overwrote it.
-        case written(Version, acks: Int)
+        case written(GrepvineVersion, acks: Int)
         /// A replica holds this newer version. If `isDefinite`, the write has lost: no quorum ever
         /// held or will hold its version, so the caller can write again under a new one (rule W2).
-        case conflict(Version, isDefinite: Bool)
+        case conflict(GrepvineVersion, isDefinite: Bool)
         case failed(QuorumFailure)
     }
 }
@@ -366,7 +366,7 @@ extension WriteCoordinator {
     }
 
     /// The highest version or horizon with which a replica has rejected the write.
-    private var blockingVersion: Version? {
+    private var blockingVersion: GrepvineVersion? {
         kind == .committed ? nil : replies.lazy.compactMap { $0?.blockingVersion }.max()
     }
 
@@ -381,7 +381,7 @@ extension WriteCoordinator {
     }
 
     /// The most significant reason that the consistency level was not reached.
-    private var failureCode: Failure.Code {
+    private var failureCode: GrepvineFailure.Code {
         if replies.contains(where: { if case .notOwner? = $0 { true } else { false } }) {
             return .notOwner
         }
@@ -396,7 +396,7 @@ extension WriteCoordinator {
             && (isUnacceptedSoFar && haveAllPeersReplied || isAbsentFromPeers)
     }
 
-    private func quorumFailure(_ code: Failure.Code) -> QuorumFailure {
+    private func quorumFailure(_ code: GrepvineFailure.Code) -> QuorumFailure {
         let missing = owners.indices.filter { index in
             guard let reply = replies[index] else {
                 return code == .timedOut && index != deferredLocalIndex
@@ -453,10 +453,10 @@ extension WriteCoordinator.Reply {
     }
 
     /// The version that a retry must exceed for this replica to accept it.
-    var blockingVersion: Version? {
+    var blockingVersion: GrepvineVersion? {
         switch self {
         case .superseded(let version), .supersededMayHaveHeld(let version): version
-        case .belowHorizon(let clock, _): Version.upperBound(clock)
+        case .belowHorizon(let clock, _): GrepvineVersion.upperBound(clock)
         default: nil
         }
     }

@@ -9,14 +9,14 @@ struct WriteQuorum: Sendable {
     init(ownerCount: Int, rule: QuorumRule) { (self.ownerCount, self.rule) = (ownerCount, rule) }
 
     /// The number of replicas that must accept a write, so that every later quorum has it.
-    var size: Int { Consistency.quorum.required(of: ownerCount, under: rule) }
+    var size: Int { GrepvineConsistency.quorum.required(of: ownerCount, under: rule) }
 
     /// The fewest holders with which a read may have returned the version until now.
     var pastSize: Int { min(size, earlierSize) }
 
     /// The fewest holders that form a quorum before or after the next change.
     private var adjacentSize: Int {
-        Consistency.quorum.required(of: rule.isJoint ? ownerCount - 1 : ownerCount)
+        GrepvineConsistency.quorum.required(of: rule.isJoint ? ownerCount - 1 : ownerCount)
     }
 
     /// Whether no read can have returned a version that this many owners never held.

@@ -21,15 +21,16 @@ package struct AtomicCommand: Hashable, Sendable {
     package static let noOp = AtomicCommand([])
 
     /// A `noOp` that replies with null, and writes only if the key's version is below a limit.
-    package static func fence(below limit: Version? = nil) -> AtomicCommand {
+    package static func fence(below limit: GrepvineVersion? = nil) -> AtomicCommand {
         AtomicCommand("", limit?.description ?? "")
     }
 
     package var isNoOp: Bool { name.isEmpty }
 
     /// The limit of a `fence`, if it has one.
-    package var fenceLimit: Version? {
-        isNoOp ? arguments.last.flatMap { Version(String(decoding: $0, as: UTF8.self)) } : nil
+    package var fenceLimit: GrepvineVersion? {
+        isNoOp
+            ? arguments.last.flatMap { GrepvineVersion(String(decoding: $0, as: UTF8.self)) } : nil
     }
 
     /// The tags of a batch and of a script, which take the place of a command name.
@@ -54,7 +55,7 @@ extension AtomicCommand {
         case isAbsent
         /// The key still has this version: it has been neither written nor deleted since. `.zero`
         /// stands for a key with no record.
-        case hasVersion(Version)
+        case hasVersion(GrepvineVersion)
         /// The key meets the precondition. The version in the response is then that of the value
         /// which the batch left, because the batch is the last command of its Paxos round.
         case meets(VersionPrecondition)
@@ -85,9 +86,11 @@ extension AtomicCommand {
     }
 
     /// Creates a SET command. If the type is nil or SET cannot name it, the old string's is kept.
-    package init(setting value: [UInt8], _ type: ContentType?, _ expiration: Expiration) {
+    package init(
+        setting value: [UInt8], _ type: GrepvineContentType?, _ expiration: GrepvineExpiration
+    ) {
         var options = ["KEEPTYPE"]
-        if let type, [ContentType.bytes, .text, .json].contains(type) {
+        if let type, [GrepvineContentType.bytes, .text, .json].contains(type) {
             options = ["CONTENTTYPE", "\(type.rawValue)"]
         }
         // SET rejects times that are not positive, whereas a plain write stores an expired value.

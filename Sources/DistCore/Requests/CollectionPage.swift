@@ -11,9 +11,9 @@ package struct CollectionPage: Hashable, Sendable {
     /// The cursor of the next page; nil on the last page.
     package let next: Int?
     /// The record that lists the collection's chunks, as read by the node if the request had none.
-    package var root: Entry?
+    package var root: GrepvineEntry?
 
-    package init(bytes: [UInt8], next: Int?, root: Entry? = nil) {
+    package init(bytes: [UInt8], next: Int?, root: GrepvineEntry? = nil) {
         self.bytes = bytes
         self.next = next
         self.root = root
@@ -41,11 +41,12 @@ package struct CollectionPage: Hashable, Sendable {
         guard fields.count == 6 else { return }
         guard case .bytes(let value) = fields[2], case .bytes(let text) = fields[4],
             let type = Self.integer(fields[3]).flatMap({ UInt8(exactly: $0) }),
-            let version = Version(String(decoding: text, as: UTF8.self))
+            let version = GrepvineVersion(String(decoding: text, as: UTF8.self))
         else { return nil }
-        root = Entry(
-            value: value, contentType: ContentType(rawValue: type), version: version,
-            expiry: Self.integer(fields[5]).map { WallTime(milliseconds: $0) }, mayBeStale: false)
+        root = GrepvineEntry(
+            value: value, contentType: GrepvineContentType(rawValue: type), version: version,
+            expiry: Self.integer(fields[5]).map { GrepvineTime(milliseconds: $0) },
+            mayBeStale: false)
     }
 
     private static func integer(_ field: CommandReply) -> Int64? {

@@ -6,10 +6,10 @@
 package struct CollectionPageRequest: Hashable, Sendable {
     /// The content type and value of the record that lists a large collection's chunks.
     package struct Root: Hashable, Sendable {
-        package let contentType: ContentType
+        package let contentType: GrepvineContentType
         package let bytes: [UInt8]
 
-        package init(_ contentType: ContentType, _ bytes: [UInt8]) {
+        package init(_ contentType: GrepvineContentType, _ bytes: [UInt8]) {
             self.contentType = contentType
             self.bytes = bytes
         }
@@ -44,7 +44,7 @@ package struct CollectionPageRequest: Hashable, Sendable {
         var root: Root?
         if arguments.count == 5 {
             guard arguments[3].count == 1 else { return nil }
-            root = Root(ContentType(rawValue: arguments[3][0]), arguments[4])
+            root = Root(GrepvineContentType(rawValue: arguments[3][0]), arguments[4])
         }
         self.init(root: root, cursor: cursor, maxBytes: maxBytes)
     }

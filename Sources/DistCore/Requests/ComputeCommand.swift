@@ -15,10 +15,10 @@ package enum ComputeCommand: Hashable, Sendable {
     case sharedFence
     /// Replaces the key's record and replies OK if it still has this version, and else replies
     /// null. Without a value, writes a new fence.
-    case fill(ifVersion: Version, Value?)
+    case fill(ifVersion: GrepvineVersion, Value?)
     /// Takes or extends the lease and replies OK. Replies null if another holder has it, or with
     /// the fence of a "not found" result other than `replacing`.
-    case acquire(holder: UInt64, ttl: Duration, replacing: Version?)
+    case acquire(holder: UInt64, ttl: Duration, replacing: GrepvineVersion?)
     /// Extends the lease and replies OK if the holder still has it, and else replies null.
     case renew(holder: UInt64, ttl: Duration)
     /// Ends the holder's lease, and optionally leaves a "not found" result in its place.
@@ -28,11 +28,13 @@ package enum ComputeCommand: Hashable, Sendable {
     package struct Value: Hashable, Sendable {
         package let bytes: [UInt8]
         /// One of `bytes`, `text` and `json`.
-        package let contentType: ContentType
+        package let contentType: GrepvineContentType
         /// Any expiration but `keep`.
-        package let expiration: Expiration
+        package let expiration: GrepvineExpiration
 
-        package init(_ bytes: [UInt8], _ contentType: ContentType, _ expiration: Expiration) {
+        package init(
+            _ bytes: [UInt8], _ contentType: GrepvineContentType, _ expiration: GrepvineExpiration
+        ) {
             self.bytes = bytes
             self.contentType = contentType
             self.expiration = expiration
@@ -41,10 +43,10 @@ package enum ComputeCommand: Hashable, Sendable {
 
     /// A "not found" result. It is valid until it expires or the key's version is not `fence`.
     package struct NotFound: Hashable, Sendable {
-        package let fence: Version
+        package let fence: GrepvineVersion
         package let ttl: Duration
 
-        package init(fence: Version, ttl: Duration) {
+        package init(fence: GrepvineVersion, ttl: Duration) {
             self.fence = fence
             self.ttl = ttl
         }
@@ -75,7 +77,8 @@ extension ComputeCommand {
         case (Self.fillName, 2) where words[1] == "shared": self = .sharedFence
         case (Self.fillName, 2), (Self.fillName, 6):
             let value = arguments.count == 6 ? Self.value(arguments[5], words) : nil
-            guard let version = Version(words[1]), value != nil || arguments.count == 2 else {
+            guard let version = GrepvineVersion(words[1]), value != nil || arguments.count == 2
+            else {
                 return nil
             }
             self = .fill(ifVersion: version, value)
@@ -88,20 +91,20 @@ extension ComputeCommand {
     }
 
     private static func value(_ bytes: [UInt8], _ words: [String]) -> Value? {
-        guard let tag = UInt8(words[2]), tag <= ContentType.json.rawValue,
+        guard let tag = UInt8(words[2]), tag <= GrepvineContentType.json.rawValue,
             let number = Int64(words[4])
         else { return nil }
-        let type = ContentType(rawValue: tag)
+        let type = GrepvineContentType(rawValue: tag)
         return switch words[3] {
         case "never": Value(bytes, type, .never)
         case "after": Value(bytes, type, .after(.milliseconds(number)))
-        case "at": Value(bytes, type, .at(WallTime(milliseconds: number)))
+        case "at": Value(bytes, type, .at(GrepvineTime(milliseconds: number)))
         default: nil
         }
     }
 
     private static func leaseCommand(_ words: [String], maxTTL: Duration) -> ComputeCommand? {
-        let fence = Version(words[4])
+        let fence = GrepvineVersion(words[4])
         guard let holder = UInt64(words[2]), let milliseconds = UInt32(words[3]),
             fence != nil || words[4].isEmpty
         else { return nil }
@@ -149,7 +152,8 @@ extension AtomicCommand {
 
     package var isLock: Bool { arguments.count == 6 && name == ComputeCommand.leaseName }
 
-    private init(lease action: String, _ holder: UInt64, _ ttl: Duration, _ fence: Version?) {
+    private init(lease action: String, _ holder: UInt64, _ ttl: Duration, _ fence: GrepvineVersion?)
+    {
         self.init(
             ComputeCommand.leaseName, action, "\(holder)", "\(ttl.wholeMilliseconds)",
             fence?.description ?? "")

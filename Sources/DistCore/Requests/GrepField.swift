@@ -9,7 +9,7 @@ package enum GrepField: Sendable {
     case count(Path<Int>)
     case optionalCount(Path<Int?>)
     /// An age, or else an absolute time.
-    case bound(Path<Duration?>, Path<WallTime?>)
+    case bound(Path<Duration?>, Path<GrepvineTime?>)
     case switches, output, binary, keyPrefix, contentType, atLeast, consistency, order, grouping
     case partitions
 }

@@ -1,6 +1,6 @@
 /// The position at which a paginated grep resumes: the last result of the previous page (rule G1).
 package struct GrepPosition: Hashable, Sendable {
-    package var key: Key
+    package var key: GrepvineKey
     /// The document's `GrepQuery.Order.rank`.
     package var rank: UInt64
     /// The number of the last matching line returned from this document; 0 if the document has no
@@ -9,7 +9,7 @@ package struct GrepPosition: Hashable, Sendable {
     /// How many matching lines of this document were returned on all pages so far.
     package var matchingLines: Int
 
-    package init(key: Key, rank: UInt64 = 0, line: Int = 0, matchingLines: Int = 0) {
+    package init(key: GrepvineKey, rank: UInt64 = 0, line: Int = 0, matchingLines: Int = 0) {
         (self.key, self.rank) = (key, rank)
         self.line = line
         self.matchingLines = matchingLines

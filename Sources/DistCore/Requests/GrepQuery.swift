@@ -199,7 +199,7 @@ extension GrepQuery {
     ]
 
     /// Maximum length of a cursor in characters: the longest key plus the other fields, in Base64.
-    package static let maxCursorLength = (Key.maxLength + 80) * 4 / 3 + 3
+    package static let maxCursorLength = (GrepvineKey.maxLength + 80) * 4 / 3 + 3
 
     /// A key and a version of it that the client has read or written. See `GrepQuery.atLeast`.
     public struct KeyVersion: Hashable, Sendable {
@@ -217,11 +217,11 @@ extension GrepQuery {
         /// Parses `KEY=VERSION`, splitting at the last `=` because only the key may contain one.
         package init?(_ text: [UInt8]) {
             guard let separatorIndex = text.lastIndex(of: UInt8(ascii: "=")),
-                (1...Key.maxLength).contains(separatorIndex),
-                let version = Version(
+                (1...GrepvineKey.maxLength).contains(separatorIndex),
+                let version = GrepvineVersion(
                     String(decoding: text[(separatorIndex + 1)...], as: UTF8.self))
             else { return nil }
-            self.init(Key(Array(text[..<separatorIndex])), version)
+            self.init(GrepvineKey(Array(text[..<separatorIndex])), version)
         }
     }
 
@@ -271,12 +271,12 @@ extension GrepQuery {
 
     /// Throws `badRequest` if a count is negative or the target does not suit the query, and
     /// `tooLarge` if `filter` or `atLeast` exceeds a limit.
-    package func checkLimits() throws(Failure) {
+    package func checkLimits() throws(GrepvineFailure) {
         if let targetProblem {
-            throw Failure(.badRequest, "\(targetProblem); nothing was searched")
+            throw GrepvineFailure(.badRequest, "\(targetProblem); nothing was searched")
         }
         if let problem = filter.sizeProblem {
-            throw Failure(.tooLarge, "\(problem); nothing was searched")
+            throw GrepvineFailure(.tooLarge, "\(problem); nothing was searched")
         }
         let counts: KeyValuePairs<String, Int?> = [
             "contextBefore": contextBefore, "contextAfter": contextAfter, "limit": limit,
@@ -284,18 +284,18 @@ extension GrepQuery {
             "maxReplyBytes": maxReplyBytes,
         ]
         for case (let name, let count?) in counts where count < 0 {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest, "\(name) is \(count), the minimum is 0; nothing was searched")
         }
         guard atLeast.count <= Self.maxKeyVersions else {
-            throw Failure(
+            throw GrepvineFailure(
                 .tooLarge,
                 "the query requires \(atLeast.count) key versions, the limit is"
                     + " \(Self.maxKeyVersions); nothing was searched")
         }
         let bytes = atLeast.reduce(0) { $0 + $1.key.bytes.count }
         guard bytes <= Self.maxKeyVersionBytes else {
-            throw Failure(
+            throw GrepvineFailure(
                 .tooLarge,
                 "the keys of the query's required versions total \(bytes) bytes, the"
                     + " limit is \(Self.maxKeyVersionBytes); nothing was searched")
@@ -366,7 +366,7 @@ public struct GrepFilter: Hashable, Sendable {
     }
 
     /// Replaces the relative ages with the times that they mean at `now`.
-    package mutating func resolveAges(at now: WallTime) {
+    package mutating func resolveAges(at now: GrepvineTime) {
         if let age = newerThan.take() { notBefore = now + (.zero - age) }
         if let age = olderThan.take() { before = now + (.zero - age) }
     }

@@ -90,7 +90,7 @@ public struct GrepvineFailure: Error, Hashable, Sendable {
     }
 }
 
-extension Failure: CustomStringConvertible {
+extension GrepvineFailure: CustomStringConvertible {
     /// The code and the message, as `code: message`.
     public var description: String { "\(code.rawValue): \(message)" }
 }
@@ -100,7 +100,7 @@ extension Failure: CustomStringConvertible {
 /// field of the wire format.
 ///
 /// To report a failure as part of another one, use its `cause`, never its `message`.
-extension Failure {
+extension GrepvineFailure {
     /// The effect of a failed request on the stored data.
     package enum Outcome: CaseIterable, Hashable, Sendable {
         /// The request changed nothing and never will.
@@ -126,7 +126,7 @@ extension Failure {
     ///
     /// - Parameter cause: What went wrong. It must not say whether anything was applied.
     package init(
-        _ code: Code, cause: String, outcome: Outcome, version: Version? = nil,
+        _ code: Code, cause: String, outcome: Outcome, version: GrepvineVersion? = nil,
         epoch: UInt64? = nil
     ) {
         var message = "\(cause); \(outcome.clause)"
@@ -145,13 +145,13 @@ extension Failure {
 
     /// Returns a failure with the same cause and another outcome, for a caller that knows more
     /// about the request.
-    package func with(_ outcome: Outcome) -> Failure {
-        Failure(code, cause: cause, outcome: outcome, version: version, epoch: epoch)
+    package func with(_ outcome: Outcome) -> GrepvineFailure {
+        GrepvineFailure(code, cause: cause, outcome: outcome, version: version, epoch: epoch)
     }
 
     /// A copy of this failure for a request that may have been applied, for example by an earlier
     /// attempt.
-    package var indefinite: Failure { with(isDefinite ? .unknown : outcome) }
+    package var indefinite: GrepvineFailure { with(isDefinite ? .unknown : outcome) }
 
     /// The outcome in the last clause of the message, and the position of the semicolon before it.
     private var statedOutcome: (outcome: Outcome, start: String.Index)? {

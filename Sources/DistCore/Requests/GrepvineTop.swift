@@ -22,7 +22,7 @@ public struct GrepvineTop: Sendable {
             (key, row.type, Int(clamping: row.amount))
         }
         prefixes = KeyRanking.sorted(ranking.prefixes).map { name, row in
-            (Key(prefix + name.bytes), Int(clamping: row.count), Int(clamping: row.amount))
+            (GrepvineKey(prefix + name.bytes), Int(clamping: row.count), Int(clamping: row.amount))
         }
         isComplete = statistics.isComplete
     }

@@ -5,9 +5,9 @@ package struct KeyRanking: Hashable, Sendable {
         package var amount: UInt64
         /// The number of keys or samples.
         package var count: UInt64
-        package var type: ContentType
+        package var type: GrepvineContentType
 
-        package init(amount: UInt64 = 0, count: UInt64 = 0, type: ContentType = .bytes) {
+        package init(amount: UInt64 = 0, count: UInt64 = 0, type: GrepvineContentType = .bytes) {
             (self.amount, self.count, self.type) = (amount, count, type)
         }
 
@@ -16,10 +16,10 @@ package struct KeyRanking: Hashable, Sendable {
         }
     }
 
-    package var hot: [Key: Row] = [:]
-    package var largest: [Key: Row] = [:]
+    package var hot: [GrepvineKey: Row] = [:]
+    package var largest: [GrepvineKey: Row] = [:]
     /// The totals by the part of the key that follows the query's prefix, up to a separator.
-    package var prefixes: [Key: Row] = [:]
+    package var prefixes: [GrepvineKey: Row] = [:]
     /// The requests in 1,000 seconds for all selected keys.
     package var requestRate: UInt64 = 0
     /// Whether prefixes were dropped, so that the totals of the others may be too low.
@@ -29,11 +29,11 @@ package struct KeyRanking: Hashable, Sendable {
 
     package init() {}
 
-    static func sorted(_ rows: [Key: Row]) -> [(key: Key, value: Row)] {
+    static func sorted(_ rows: [GrepvineKey: Row]) -> [(key: GrepvineKey, value: Row)] {
         rows.sorted { ($1.value.amount, $0.key) < ($0.value.amount, $1.key) }
     }
 
-    package static func top(_ limit: Int, of rows: [Key: Row]) -> [Key: Row] {
+    package static func top(_ limit: Int, of rows: [GrepvineKey: Row]) -> [GrepvineKey: Row] {
         Dictionary(uniqueKeysWithValues: sorted(rows).prefix(limit).map { ($0.key, $0.value) })
     }
 
@@ -84,14 +84,15 @@ package struct KeyRanking: Hashable, Sendable {
         (requestRate, isTruncated) = (rate, flag != 0)
     }
 
-    private static func readRows(_ reader: inout ByteReader) -> [Key: Row]? {
+    private static func readRows(_ reader: inout ByteReader) -> [GrepvineKey: Row]? {
         guard let length = reader.readUInt32() else { return nil }
-        var rows: [Key: Row] = [:]
+        var rows: [GrepvineKey: Row] = [:]
         for _ in 0..<length {
             guard let key = reader.readUInt16Prefixed(), let amount = reader.readUInt64(),
                 let count = reader.readUInt64(), let type = reader.readUInt8()
             else { return nil }
-            rows[Key(Array(key))] = Row(amount: amount, count: count, type: .init(rawValue: type))
+            rows[GrepvineKey(Array(key))] = Row(
+                amount: amount, count: count, type: .init(rawValue: type))
         }
         return rows
     }

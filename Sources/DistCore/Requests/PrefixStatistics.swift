@@ -38,7 +38,7 @@ package struct PrefixStatistics: Hashable, Sendable, Validated {
     }
 
     /// The totals of each content type that occurs, without distinction of chunked collections.
-    package var types: [ContentType: Totals] = [:]
+    package var types: [GrepvineContentType: Totals] = [:]
     package var ranking = KeyRanking()
     /// The number of partitions, out of 1,024, whose keys were not counted.
     package var missingPartitions = 0
@@ -53,7 +53,7 @@ package struct PrefixStatistics: Hashable, Sendable, Validated {
     package var total: Totals { types.values.reduce(into: Totals()) { $0.add($1) } }
 
     /// Adds the totals of other keys.
-    package mutating func add(_ others: [ContentType: Totals]) {
+    package mutating func add(_ others: [GrepvineContentType: Totals]) {
         for (type, totals) in others { types[type, default: Totals()].add(totals) }
     }
 

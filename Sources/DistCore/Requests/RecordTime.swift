@@ -14,11 +14,11 @@ package struct RecordTime: Hashable, Sendable {
         self.nanoseconds = nanoseconds
     }
 
-    package var wall: WallTime { WallTime(milliseconds: nanoseconds / 1_000_000) }
+    package var wall: GrepvineTime { GrepvineTime(milliseconds: nanoseconds / 1_000_000) }
 
     /// Parses RFC 3339 or a Unix time. Returns nil for any other text, and for a time out of range.
     package init?(_ text: UnsafeRawBufferPointer) {
-        guard let (seconds, fraction) = unsafe WallTime.parse(rfc3339: text) else {
+        guard let (seconds, fraction) = unsafe GrepvineTime.parse(rfc3339: text) else {
             unsafe self.init(unixTime: text)
             return
         }

@@ -2,16 +2,18 @@
 /// Rare cases are `indirect`, which keeps the enum small and cheap to copy.
 package enum Request: Hashable, Sendable {
     /// Reads a key. With `atLeast`, the read never returns an older version than that (rule R4).
-    case get(Key, Consistency?, atLeast: Version? = nil)
+    case get(GrepvineKey, GrepvineConsistency?, atLeast: GrepvineVersion? = nil)
     /// Writes a key. `retrying` repeats an attempt with an unknown outcome under its original
     /// version (rule W4). A retry succeeds only while no newer version is stored, and cannot use
     /// the expiration `.keep`.
-    case set(Key, value: [UInt8], ContentType, Expiration, Consistency?, retrying: Version? = nil)
-    case delete(Key, Consistency?, retrying: Version? = nil)
+    case set(
+        GrepvineKey, value: [UInt8], GrepvineContentType, GrepvineExpiration, GrepvineConsistency?,
+        retrying: GrepvineVersion? = nil)
+    case delete(GrepvineKey, GrepvineConsistency?, retrying: GrepvineVersion? = nil)
     /// Changes a key's expiry time without changing its value.
-    case expire(Key, Expiration, Consistency?)
+    case expire(GrepvineKey, GrepvineExpiration, GrepvineConsistency?)
     /// Runs an atomic read-modify-write command on one key (rule C1).
-    case atomic(Key, AtomicCommand)
+    case atomic(GrepvineKey, AtomicCommand)
     /// Runs one Redis command, or several as a transaction whose reply is an array. A front end
     /// turns it into other requests.
     case commands([[[UInt8]]], isTransaction: Bool)
@@ -21,7 +23,7 @@ package enum Request: Hashable, Sendable {
     /// Reads a key at QUORUM for a client that caches it. The response is `.tracked` if the
     /// connection now holds the key, and `.entry` if the result must not be cached. It takes
     /// its turn among the connection's other requests for the key.
-    case trackedGet(Key, atLeast: Version? = nil)
+    case trackedGet(GrepvineKey, atLeast: GrepvineVersion? = nil)
     /// Waits for invalidations of the keys that this connection holds. `after` is the sequence
     /// number of the last `InvalidationBatch` received on the connection, or 0.
     case invalidations(after: UInt64)
@@ -45,9 +47,9 @@ package enum Request: Hashable, Sendable {
     indirect case statistics(StatisticsQuery)
     case topology
     case members
-    case explain(Key)
+    case explain(GrepvineKey)
     /// Returns the lifetime and the schema that the prefix rules give a key.
-    case prefixRule(Key)
+    case prefixRule(GrepvineKey)
     /// Lists the node's settings and the source of each value.
     case settings
     /// Lists or changes the cluster's gossip encryption keys.
@@ -116,19 +118,19 @@ public enum GrepvineExpiration: Hashable, Sendable {
 /// A node's response to a `Request`. Each request has one success case, and any request can fail.
 /// Rare cases are `indirect`, which keeps the enum small and cheap to copy.
 package enum Response: Hashable, Sendable {
-    case entry(Entry?)
+    case entry(GrepvineEntry?)
     /// The result of a read whose key the connection now holds, whether it exists or not.
-    case tracked(Entry?)
+    case tracked(GrepvineEntry?)
     indirect case invalidations(InvalidationBatch)
-    case written(WriteReceipt)
+    case written(GrepvineWriteReceipt)
     /// The reply of an atomic command and the version that it wrote or read; `.zero` if the key was
     /// absent.
-    case atomic(CommandReply, Version)
+    case atomic(CommandReply, GrepvineVersion)
     indirect case hits(GrepBatch)
     indirect case changes(ChangeBatch)
     indirect case statistics(PrefixStatistics)
     indirect case topology(Topology)
-    case members([MemberStatus])
+    case members([GrepvineMember])
     indirect case explanation(KeyPlacement)
     indirect case prefixRule(PrefixRule)
     case settings([SettingReport])
@@ -142,7 +144,7 @@ package enum Response: Hashable, Sendable {
     indirect case job(JobReport)
     indirect case access(AccessReport)
     indirect case ingested(IngestResult)
-    case failure(Failure)
+    case failure(GrepvineFailure)
 }
 
 extension Response {
@@ -325,17 +327,17 @@ public struct GrepvineMember: Hashable, Sendable, Codable, Validated {
 
 /// The slot, partition and owners of a key, and how this node would route requests for it.
 package struct KeyPlacement: Hashable, Sendable, Validated {
-    package var key: Key
+    package var key: GrepvineKey
     package var slot: Slot
     package var partition: Partition
     package var epoch: UInt64
     /// A human-readable description of how this node serves reads and writes of the key.
     package var route: String
     /// The key's owners in order of preference, with this node's view of their status.
-    package var owners: [MemberStatus]
+    package var owners: [GrepvineMember]
 
     package init(
-        key: Key, slot: Slot, partition: Partition, epoch: UInt64, owners: [MemberStatus],
+        key: GrepvineKey, slot: Slot, partition: Partition, epoch: UInt64, owners: [GrepvineMember],
         route: String
     ) {
         self.key = key
@@ -346,7 +348,7 @@ package struct KeyPlacement: Hashable, Sendable, Validated {
         self.route = route
     }
 
-    package var isValid: Bool { (1...Key.maxLength).contains(key.bytes.count) }
+    package var isValid: Bool { (1...GrepvineKey.maxLength).contains(key.bytes.count) }
 }
 
 /// The name, value and source of one setting of a running node.

@@ -16,7 +16,7 @@ package enum SystemRecordRequest: Hashable, Sendable {
     ///   - usesReserve: Whether a full replica accepts the write from its reserve. Set it only for
     ///     records whose total size is bounded.
     case write(
-        name: String, value: [UInt8]?, ifVersion: Version?, ttl: Duration?,
+        name: String, value: [UInt8]?, ifVersion: GrepvineVersion?, ttl: Duration?,
         usesReserve: Bool = false)
 
     /// The maximum size of a record's value in bytes, independent of `max-value-size`.
@@ -29,5 +29,5 @@ package enum SystemRecordRequest: Hashable, Sendable {
     }
 
     /// The internal key under which the record is stored.
-    package var key: Key { InternalKey.systemRecord(name) }
+    package var key: GrepvineKey { InternalKey.systemRecord(name) }
 }

@@ -39,12 +39,12 @@ package struct TopologyReport: Hashable, Sendable, Validated {
         }
 
         package var name: String
-        package var address: Address
+        package var address: GrepvineAddress
         package var admission: Admission
         /// A human-readable explanation of why the node is not a member yet.
         package var reason: String
 
-        package init(name: String, address: Address, admission: Admission, reason: String) {
+        package init(name: String, address: GrepvineAddress, admission: Admission, reason: String) {
             (self.name, self.address) = (name, address)
             (self.admission, self.reason) = (admission, reason)
         }

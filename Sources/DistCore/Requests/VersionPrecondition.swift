@@ -4,9 +4,9 @@ package struct VersionPrecondition: Hashable, Sendable {
     /// The values that a condition refers to.
     package enum Selection: Hashable, Sendable {
         case any
-        case versions([Version])
+        case versions([GrepvineVersion])
 
-        fileprivate func contains(_ version: Version?, hasValue: Bool) -> Bool {
+        fileprivate func contains(_ version: GrepvineVersion?, hasValue: Bool) -> Bool {
             guard case .versions(let versions) = self else { return hasValue }
             return hasValue && versions.contains { $0 == version }
         }
@@ -27,7 +27,7 @@ package struct VersionPrecondition: Hashable, Sendable {
     /// Returns whether a key meets the condition.
     ///
     /// - Parameter version: The version of the key's value; nil if it has not been assigned yet.
-    package func holds(for version: Version?, hasValue: Bool) -> Bool {
+    package func holds(for version: GrepvineVersion?, hasValue: Bool) -> Bool {
         required?.contains(version, hasValue: hasValue) != false
             && excluded?.contains(version, hasValue: hasValue) != true
     }
@@ -50,7 +50,7 @@ extension VersionPrecondition {
                 continue
             }
             let texts = part.split(separator: ",")
-            let versions = texts.compactMap { Version($0) }
+            let versions = texts.compactMap { GrepvineVersion($0) }
             guard versions.count == texts.count else { return nil }
             selections.append(.versions(versions))
         }

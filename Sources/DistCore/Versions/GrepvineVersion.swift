@@ -18,8 +18,8 @@ public struct GrepvineVersion: Hashable, Sendable {
     package static let zero = GrepvineVersion(clock: HybridTimestamp(rawValue: 0), origin: 0)
 
     /// An upper bound on all versions with a timestamp up to `clock`. No record has this version.
-    package static func upperBound(_ clock: HybridTimestamp) -> Version {
-        Version(clock: clock, origin: .max)
+    package static func upperBound(_ clock: HybridTimestamp) -> GrepvineVersion {
+        GrepvineVersion(clock: clock, origin: .max)
     }
 
     package var isUpperBound: Bool { origin == .max }
@@ -28,26 +28,27 @@ public struct GrepvineVersion: Hashable, Sendable {
     /// record without winning over a newer value.
     ///
     /// - Parameter salt: must differ between concurrent changes of the same record.
-    package func successor(salt: UInt64) -> Version {
+    package func successor(salt: UInt64) -> GrepvineVersion {
         let (next, overflow) = origin.addingReportingOverflow(4 + (salt >> 33) << 1)
         // Only a faulty peer can report the last timestamp, which has no successor.
         if overflow, clock.rawValue == .max { return .upperBound(clock) }
         return overflow
-            ? Version(clock: HybridTimestamp(rawValue: clock.rawValue + 1), origin: salt | 1)
-            : Version(clock: clock, origin: next | 1)
+            ? GrepvineVersion(
+                clock: HybridTimestamp(rawValue: clock.rawValue + 1), origin: salt | 1)
+            : GrepvineVersion(clock: clock, origin: next | 1)
     }
 
     /// The version of the tombstone that `volatile-s3fifo` leaves, which is below every successor.
     /// It keeps `isReadModifyWrite`.
-    package var afterEviction: Version? {
-        origin < .max - 2 ? Version(clock: clock, origin: origin + 2) : nil
+    package var afterEviction: GrepvineVersion? {
+        origin < .max - 2 ? GrepvineVersion(clock: clock, origin: origin + 2) : nil
     }
 
     /// Whether this version is a Paxos ballot, rather than that of a plain write.
     package var isReadModifyWrite: Bool { origin & 1 == 1 }
 }
 
-extension Version: Comparable, CustomStringConvertible {
+extension GrepvineVersion: Comparable, CustomStringConvertible {
     /// Orders versions by timestamp and then by writer.
     public static func < (left: GrepvineVersion, right: GrepvineVersion) -> Bool {
         left.clock != right.clock ? left.clock < right.clock : left.origin < right.origin
@@ -57,7 +58,7 @@ extension Version: Comparable, CustomStringConvertible {
     public var description: String { "\(clock.rawValue.hexadecimal)@\(origin.hexadecimal)" }
 }
 
-extension Version {
+extension GrepvineVersion {
     /// Parses the format of `description`: two groups of 16 hexadecimal digits joined by `@`.
     /// Returns nil for any other text.
     public init?(_ text: some StringProtocol) {
@@ -77,11 +78,11 @@ package struct HybridTimestamp: RawRepresentable, Hashable, Comparable, Sendable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// The first timestamp of a millisecond. Times before 1970 are clamped to 1970.
-    package init(_ wall: WallTime) {
+    package init(_ wall: GrepvineTime) {
         rawValue = UInt64(max(0, min(wall.milliseconds, 1 << 48 - 1))) << 16
     }
 
-    package var wall: WallTime { WallTime(milliseconds: Int64(rawValue >> 16)) }
+    package var wall: GrepvineTime { GrepvineTime(milliseconds: Int64(rawValue >> 16)) }
 
     package static func < (left: HybridTimestamp, right: HybridTimestamp) -> Bool {
         left.rawValue < right.rawValue

@@ -22,15 +22,15 @@ package struct VersionClock: Sendable {
     package mutating func update(origin: UInt64) { self.origin = origin & ~1 }
 
     /// Returns a version above all that this clock has generated or observed.
-    package mutating func next(at wall: WallTime) -> Version {
+    package mutating func next(at wall: GrepvineTime) -> GrepvineVersion {
         last = max(HybridTimestamp(wall), HybridTimestamp(rawValue: last.rawValue + 1))
-        return Version(clock: last, origin: origin)
+        return GrepvineVersion(clock: last, origin: origin)
     }
 
     /// Returns a new Paxos ballot, which is also the version that the atomic command will write
     /// (rule C2).
-    package mutating func nextBallot(at wall: WallTime) -> Version {
-        Version(clock: next(at: wall).clock, origin: origin | 1)
+    package mutating func nextBallot(at wall: GrepvineTime) -> GrepvineVersion {
+        GrepvineVersion(clock: next(at: wall).clock, origin: origin | 1)
     }
 
     /// Advances to a peer's timestamp without the tolerance check, at startup. Existing timestamps
@@ -42,7 +42,7 @@ package struct VersionClock: Sendable {
 
     /// Advances the clock to a timestamp from a message. Returns false, leaving the clock
     /// unchanged, if the timestamp is too far in the future.
-    package mutating func observe(_ clock: HybridTimestamp, at wall: WallTime) -> Bool {
+    package mutating func observe(_ clock: HybridTimestamp, at wall: GrepvineTime) -> Bool {
         guard clock > last else { return true }
         guard clock.wall - max(wall, last.wall) <= Self.tolerance else {
             rejectedCount += 1

@@ -25,7 +25,7 @@ enum ISO8601 {
     /// Formats a Unix time in UTC. Returns nil outside the years 0 to 9999.
     static func timestamp(seconds: Int, microseconds: UInt64) -> String? {
         guard (-62_167_219_200..<253_402_300_800).contains(seconds) else { return nil }
-        let text = WallTime(milliseconds: Int64(seconds) * 1000).rfc3339
+        let text = GrepvineTime(milliseconds: Int64(seconds) * 1000).rfc3339
         return "\(text.prefix(19))\(fraction(microseconds))Z"
     }
 

@@ -6,7 +6,7 @@ import GrepvineStorage
 
 extension MemoryUse {
     /// Returns the resident size of a node's process, followed by what holds the node's memory.
-    static func all(of node: borrowing Node) -> [MemoryUse] {
+    static func all(of node: Node) -> [MemoryUse] {
         let budget = node.context.budget
         let outboxes = node.peers.all.reduce(0) { $0 + $1.outbox.count }
         let pending = node.pendingWork.writeBytes + node.reads.bytesHeld

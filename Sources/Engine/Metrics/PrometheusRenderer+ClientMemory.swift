@@ -2,7 +2,7 @@ import GrepvineReplication
 
 /// Metrics of the `MemoryBudget`.
 extension PrometheusRenderer {
-    static func clientMemory(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func clientMemory(_ node: Node, _ report: inout PrometheusWriter) {
         let budget = node.context.budget
         report.gauge(
             "client_memory_bytes",

@@ -3,7 +3,7 @@ import GrepvineGossip
 
 /// Metrics of the membership protocol.
 extension PrometheusRenderer {
-    static func gossip(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func gossip(_ node: Node, _ report: inout PrometheusWriter) {
         let gossip = node.gossip.statistics
         traffic("sent", gossip.sent, &report)
         traffic("received", gossip.received, &report)
@@ -105,7 +105,7 @@ extension PrometheusRenderer {
             UInt64(gossip.syncedUpdates))
     }
 
-    private static func queues(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    private static func queues(_ node: Node, _ report: inout PrometheusWriter) {
         report.gauge(
             "gossip_local_health",
             "Score of how slow or poorly connected this node itself appears to be: 0 is healthy. "
@@ -133,7 +133,7 @@ extension PrometheusRenderer {
             UInt64(node.gossip.droppedBroadcasts))
     }
 
-    private static func members(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    private static func members(_ node: Node, _ report: inout PrometheusWriter) {
         report.gauge(
             "topology_members",
             "Nodes in the cluster topology (the replica placement map) known to this node, "

@@ -6,7 +6,7 @@ import GrepvineStorage
 /// Metrics of the conditions that `/readyz` and `grepvine status` report, on which the alert rules
 /// are based.
 extension PrometheusRenderer {
-    static func health(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func health(_ node: Node, _ report: inout PrometheusWriter) {
         let clusterID = node.topology?.clusterID.description ?? ""
         report.add(
             .gauge, "node_info",
@@ -26,7 +26,7 @@ extension PrometheusRenderer {
     }
 
     private static func availability(
-        _ view: ClusterView?, _ context: borrowing NodeContext, _ report: inout PrometheusWriter
+        _ view: ClusterView?, _ context: NodeContext, _ report: inout PrometheusWriter
     ) {
         report.gauge(
             "member_reachable",
@@ -66,7 +66,7 @@ extension PrometheusRenderer {
             view.map { $0.hasCouncilMajority ? 1 : 0 })
     }
 
-    private static func memory(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    private static func memory(_ node: Node, _ report: inout PrometheusWriter) {
         report.gauge(
             "memory_used_bytes",
             "Memory of this node that counts towards its capacity (live records, indexes and "
@@ -87,7 +87,7 @@ extension PrometheusRenderer {
             node.context.limits.eviction == .noeviction ? 0 : 1)
     }
 
-    static func replicas(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func replicas(_ node: Node, _ report: inout PrometheusWriter) {
         var roundTrips: [String: LatencyHistogram] = [:]
         for peer in node.peers.all where peer.roundTrips.count > 0 {
             roundTrips[peer.name, default: LatencyHistogram()].merge(peer.roundTrips)

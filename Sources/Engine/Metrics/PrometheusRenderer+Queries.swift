@@ -4,7 +4,7 @@ import GrepvineReplication
 import GrepvineStorage
 
 extension PrometheusRenderer {
-    static func greps(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func greps(_ node: Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics.grep
         report.counter(
             "greps_total",
@@ -78,7 +78,7 @@ extension PrometheusRenderer {
             metrics.repliesTruncated)
     }
 
-    static func search(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func search(_ node: Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics.grep
         report.counter(
             "searches_total",
@@ -145,7 +145,7 @@ extension PrometheusRenderer {
             node.indexer.isBuilding ? 1 : 0)
     }
 
-    static func feed(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func feed(_ node: Node, _ report: inout PrometheusWriter) {
         let metrics = node.context.metrics.feed
         report.gauge(
             "feed_streams", "Change feeds and followed greps that clients read from this node.",
@@ -173,7 +173,7 @@ extension PrometheusRenderer {
             by: "reason", GrepvineGap.Reason.allCases.map { ($0.rawValue, metrics.gaps[$0] ?? 0) })
     }
 
-    static func journal(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func journal(_ node: Node, _ report: inout PrometheusWriter) {
         let metrics = node.context.metrics.journal
         let journal = node.journalService.journal?.entries
         let age = journal.map { max(0, ($0.now - $0.oldestTime).wholeMilliseconds) }

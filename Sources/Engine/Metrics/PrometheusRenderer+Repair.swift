@@ -3,7 +3,7 @@ import GrepvineReplication
 
 /// Metrics for anti-entropy, repair and scrubbing.
 extension PrometheusRenderer {
-    static func antiEntropy(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func antiEntropy(_ node: Node, _ report: inout PrometheusWriter) {
         let repair = node.metrics.antiEntropy
         report.counter(
             "repair_rounds_total",
@@ -81,7 +81,7 @@ extension PrometheusRenderer {
 
 /// Metrics for hinted handoff.
 extension PrometheusRenderer {
-    static func hints(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func hints(_ node: Node, _ report: inout PrometheusWriter) {
         report.gauge(
             "hints",
             "Hints held by this node: writes that another replica missed, kept for hinted "
@@ -111,7 +111,7 @@ extension PrometheusRenderer {
 
 /// Metrics for tombstone GC.
 extension PrometheusRenderer {
-    static func tombstoneGC(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func tombstoneGC(_ node: Node, _ report: inout PrometheusWriter) {
         let counters = node.metrics.tombstoneGC
         report.counter(
             "tombstone_gc_rounds_total",

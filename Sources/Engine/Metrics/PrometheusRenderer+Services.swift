@@ -3,7 +3,7 @@ import GrepvineReplication
 import GrepvineServices
 
 extension PrometheusRenderer {
-    static func access(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func access(_ node: Node, _ report: inout PrometheusWriter) {
         let counters = node.metrics.access
         report.counter(
             "logins_total", "Logins with a password or a token, by result.", by: "result",
@@ -20,7 +20,7 @@ extension PrometheusRenderer {
             [("revoked", counters.revokedConnections), ("timeout", counters.loginTimeouts)])
     }
 
-    static func ingest(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func ingest(_ node: Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics.ingest
         report.counter(
             "ingest_documents_total",
@@ -55,7 +55,7 @@ extension PrometheusRenderer {
             node.ingest.bytes)
     }
 
-    static func tracking(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func tracking(_ node: Node, _ report: inout PrometheusWriter) {
         let metrics = node.context.metrics.tracking
         report.gauge(
             "tracking_clients", "Connections to this node that use client-side caching.",
@@ -90,7 +90,7 @@ extension PrometheusRenderer {
             metrics.droppedChanges)
     }
 
-    static func rebalancing(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func rebalancing(_ node: Node, _ report: inout PrometheusWriter) {
         let counters = node.metrics.rebalance
         report.gauge(
             "rebalance_remaining_moves",

@@ -234,7 +234,7 @@ extension PrometheusRenderer {
 
 /// Metrics for the memory limit, memory per key and eviction.
 extension PrometheusRenderer {
-    static func evictions(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    static func evictions(_ node: Node, _ report: inout PrometheusWriter) {
         let store = node.store.statistics
         report.gauge(
             "memory_limit_bytes",

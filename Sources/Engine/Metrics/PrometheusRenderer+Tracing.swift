@@ -1,7 +1,7 @@
 import GrepvineReplication
 
 extension PrometheusRenderer {
-    static func tracing(_ context: borrowing NodeContext, _ report: inout PrometheusWriter) {
+    static func tracing(_ context: NodeContext, _ report: inout PrometheusWriter) {
         let spans = context.spans.isEnabled ? context.spans : nil
         let (sources, sampler) = (
             spans == nil ? nil : TraceSampler.Source.allCases, context.sampler

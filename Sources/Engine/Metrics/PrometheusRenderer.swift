@@ -6,9 +6,9 @@ import GrepvineStorage
 /// The declarations of a node's metrics, each with its name, help, labels and value. No declaration
 /// is conditional: a metric that a node lacks has the value nil.
 package enum PrometheusRenderer {
-    package static func text(_ node: borrowing Node) -> String { report(node).text }
+    package static func text(_ node: Node) -> String { report(node).text }
 
-    static func report(_ node: borrowing Node) -> PrometheusWriter {
+    static func report(_ node: Node) -> PrometheusWriter {
         var report = PrometheusWriter()
         process(node.metrics, commit: node.configuration.commit, &report)
         requests(node.metrics, &report)
@@ -133,7 +133,7 @@ package enum PrometheusRenderer {
             store.compression.inlineBytes)
     }
 
-    private static func cluster(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    private static func cluster(_ node: Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics
         report.gauge(
             "topology_epoch",
@@ -225,7 +225,7 @@ package enum PrometheusRenderer {
             node.context.clock.rejectedCount)
     }
 
-    private static func gossipEncryption(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+    private static func gossipEncryption(_ node: Node, _ report: inout PrometheusWriter) {
         let filter = node.gossipFilter
         report.counter(
             "gossip_decrypted_total",

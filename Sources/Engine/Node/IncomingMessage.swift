@@ -32,7 +32,7 @@ struct IncomingMessage {
 
     /// Passes the message to the component that handles it. Returns false if it is malformed.
     @discardableResult
-    func deliver(to node: inout Node) -> Bool { (try? dispatch(to: &node)) != nil }
+    func deliver(to node: Node) -> Bool { (try? dispatch(to: node)) != nil }
 
     private func decode<Message: DecodablePeerMessage>(_: Message.Type) throws(Malformed) -> Message
     {
@@ -48,24 +48,24 @@ struct IncomingMessage {
         guard isValid else { throw Malformed() }
     }
 
-    private func dispatch(to node: inout Node) throws(Malformed) {
+    private func dispatch(to node: Node) throws(Malformed) {
         switch kind {
-        case .write: try deliverWrite(to: &node)
-        case .writeReply: try deliverWriteReply(to: &node)
+        case .write: try deliverWrite(to: node)
+        case .writeReply: try deliverWriteReply(to: node)
         case .read:
             guard let (wantsValue, key) = ReadMessage.decode(body) else { throw Malformed() }
             node.replica.receiveRead(
-                of: key, prepare: nil, wantsValue: wantsValue, envelope, &node.context)
+                of: key, prepare: nil, wantsValue: wantsValue, envelope, node.context)
         case .projectedRead:
-            node.replica.receive(try decode(ProjectedReadMessage.self), envelope, &node.context)
+            node.replica.receive(try decode(ProjectedReadMessage.self), envelope, node.context)
         case .readReply:
             node.reads.handleReadReply(
-                try decode(ReadReplyMessage.self).reply, of: request, from: sender, &node.context,
-                &node.replica)
+                try decode(ReadReplyMessage.self).reply, of: request, from: sender, node.context,
+                node.replica)
         case .topologyPull:
             _ = try decode(TopologyPullMessage.self)
             node.context.sendTopology(to: sender)
-        case .topology: try deliverTopology(to: &node)
+        case .topology: try deliverTopology(to: node)
         case .partialFrame:
             _ = try decode(PartialFrameMessage.self)
             guard let index = node.context.peers.position(of: sender) else { return }
@@ -75,61 +75,62 @@ struct IncomingMessage {
             // Nodes in different epochs may disagree on the partitions that they share.
             guard epoch == node.context.epoch else { return }
             node.antiEntropy.handleCompare(
-                message, request, from: sender, &node.context, &node.replica)
+                message, request, from: sender, node.context, node.replica)
         case .merkleCompareReply:
             let message = try decode(MerkleCompareReplyMessage.self)
             guard epoch == node.context.epoch else { return }
             node.antiEntropy.handleCompareReply(
-                message, request, from: sender, &node.context, &node.replica)
-        case .pull: try deliverPull(to: &node)
+                message, request, from: sender, node.context, node.replica)
+        case .pull: try deliverPull(to: node)
         case .pullReply:
-            node.recovery.handlePullReply(body, request, from: sender, &node.context, &node.replica)
+            node.recovery.handlePullReply(body, request, from: sender, node.context, node.replica)
         case .sketch:
             node.antiEntropy.handleSketch(
-                try decode(SketchMessage.self), request, from: sender, &node.context, &node.replica)
+                try decode(SketchMessage.self), request, from: sender, node.context, node.replica)
         case .sketchReply:
             node.antiEntropy.handleSketchReply(
-                try decode(SketchReplyMessage.self), request, from: sender, &node.context,
-                &node.replica)
+                try decode(SketchReplyMessage.self), request, from: sender, node.context,
+                node.replica)
         case .fetch:
             node.antiEntropy.handleFetch(
-                try decode(AntiEntropyFetchMessage.self), request, from: sender, &node.context,
-                &node.replica)
+                try decode(AntiEntropyFetchMessage.self), request, from: sender, node.context,
+                node.replica)
         case .fetchReply:
             node.antiEntropy.handleFetchReply(
-                body, request, from: sender, &node.context, &node.replica)
+                body, request, from: sender, node.context, node.replica)
         case .grepOpen:
             let now = node.now.instant
             let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
-            node.greps.onGrepOpen(
+            node.greps.handleGrepOpen(
                 try decode(GrepOpenMessage.self), request, from: sender, epoch: epoch,
-                budget: budget, &node.context, node.replica)
+                budget: budget, node.context, node.replica)
         case .grepNext:
-            node.greps.onGrepNext(
-                try decode(GrepNextMessage.self), request, from: sender, &node.context)
+            node.greps.handleGrepNext(
+                try decode(GrepNextMessage.self), request, from: sender, node.context)
         case .grepCancel:
             _ = try decode(GrepCancelMessage.self)
-            node.greps.onGrepCancel(request, from: sender, &node.context)
+            node.greps.handleGrepCancel(request, from: sender, node.context)
         case .grepBatch:
-            node.greps.onGrepBatch(
-                try decode(GrepBatchMessage.self), of: request, epoch: epoch, &node.context,
+            node.greps.handleGrepBatch(
+                try decode(GrepBatchMessage.self), of: request, epoch: epoch, node.context,
                 node.replica)
         case .keys:
-            node.keyspaceQueries.onKeys(
+            node.keyspaceQueries.handleKeys(
                 try decode(KeyspaceQueryMessage.self), request, from: sender, epoch: epoch,
-                &node.context, node.replica)
+                node.context, node.replica)
         case .keysReply:
-            node.keyspaceQueries.onKeysReply(
+            node.keyspaceQueries.handleKeysReply(
                 try decode(KeyspaceQueryResult.self), request, from: sender, epoch: epoch,
-                &node.context, node.replica)
+                node.context, node.replica)
         case .keyringState:
-            node.keyring.onKeyringState(
-                try decode(KeyringStateMessage.self), request, from: sender, &node.context)
-        case .keyringOffer: node.keyring.onKeyringOffer(body, request, from: sender, &node.context)
-        case .membership: try deliverMembership(to: &node)
+            node.keyring.handleKeyringState(
+                try decode(KeyringStateMessage.self), request, from: sender, node.context)
+        case .keyringOffer:
+            node.keyring.handleKeyringOffer(body, request, from: sender, node.context)
+        case .membership: try deliverMembership(to: node)
         case .offer:
             node.antiEntropy.handleOffer(
-                try decode(AntiEntropyOfferMessage.self), request, from: sender, &node.context,
+                try decode(AntiEntropyOfferMessage.self), request, from: sender, node.context,
                 node.replica)
         case .watermark:
             _ = try decode(WatermarkMessage.self)
@@ -137,96 +138,96 @@ struct IncomingMessage {
             _ = node.context.send(reply, request, to: sender)
         case .watermarkReply:
             node.tombstoneGC.handleWatermarkReply(
-                try decode(WatermarkReplyMessage.self), request, from: sender, &node.context,
-                &node.replica)
+                try decode(WatermarkReplyMessage.self), request, from: sender, node.context,
+                node.replica)
         case .horizonPropose:
             let message = try decode(HorizonProposeMessage.self)
             guard node.context.admits(epoch: epoch, for: message.partition),
                 !node.replica.moves.delaysPurge(of: message.partition, node.context)
             else { return }
             node.tombstoneGC.handlePropose(
-                message, request, from: sender, &node.context, &node.replica)
+                message, request, from: sender, node.context, node.replica)
         case .horizonAck:
             node.tombstoneGC.handleAck(
-                try decode(HorizonAckMessage.self), request, from: sender, &node.context,
-                &node.replica)
+                try decode(HorizonAckMessage.self), request, from: sender, node.context,
+                node.replica)
         case .horizonSynced:
             node.tombstoneGC.handleSynced(
                 try decode(HorizonSyncedMessage.self).partition, request, from: sender)
         case .horizonStable:
             let message = try decode(HorizonStableMessage.self)
             node.replica.completePurgeRound(
-                message.round.partition, upTo: message.round.limit, &node.context)
-        case .evict: try require(node.replica.handleEvict(body, from: sender, &node.context))
+                message.round.partition, upTo: message.round.limit, node.context)
+        case .evict: try require(node.replica.handleEvict(body, from: sender, node.context))
         case .readReport: try require(node.peerBatches.handleReadReport(body, node.replica))
         case .roomRequest:
             node.replica.makeRoom(try decode(RoomRequestMessage.self), for: sender, node.context)
         case .behind:
             node.antiEntropy.handleBehind(
-                try decode(ReplicaBehindMessage.self), &node.context, &node.replica)
-        case .memberReport: try deliverMemberReport(to: &node)
-        case .clock: try deliverClockRequest(to: &node)
+                try decode(ReplicaBehindMessage.self), node.context, node.replica)
+        case .memberReport: try deliverMemberReport(to: node)
+        case .clock: try deliverClockRequest(to: node)
         case .clockReply:
-            node.clockSync.onClockReply(
-                try decode(ClockReplyMessage.self), envelope, &node.context, &node.replica)
+            node.clockSync.handleClockReply(
+                try decode(ClockReplyMessage.self), envelope, node.context, node.replica)
         case .prepare:
             guard let (promise, key) = PaxosPrepareMessage.decode(body) else { throw Malformed() }
             node.replica.receiveRead(
-                of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, &node.context)
+                of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, node.context)
         case .prepareRejected:
             _ = try decode(PrepareRejectedMessage.self)
             node.reads.fail(
-                .refused(.conflict), of: request, from: sender, &node.context, &node.replica)
+                .refused(.conflict), of: request, from: sender, node.context, node.replica)
         case .promiseRelease:
             node.replica.release(try decode(PromiseReleaseMessage.self), node.context)
         case .forwardReply:
             node.atomicCommands.handleForwardReply(
                 try decode(ForwardCommandReplyMessage.self).response, of: request, from: sender,
-                &node.context, &node.replica)
+                node.context, node.replica)
         case .flush:
             node.flushes.handleFlush(
-                try decode(FlushMessage.self), request, from: sender, &node.context, &node.replica)
+                try decode(FlushMessage.self), request, from: sender, node.context, node.replica)
         case .flushReply:
             node.flushes.handleFlushReply(
-                try decode(FlushReplyMessage.self), envelope, &node.context, &node.replica)
+                try decode(FlushReplyMessage.self), envelope, node.context, node.replica)
         case .publish:
-            node.pubSub.onPublish(
-                try decode(PublishMessage.self), request, from: sender, &node.context)
+            node.pubSub.handlePublish(
+                try decode(PublishMessage.self), request, from: sender, node.context)
         case .pubSubStatus:
-            node.pubSub.onStatus(
-                try decode(PubSubStatusMessage.self), from: sender, &node.context, &node.replica)
+            node.pubSub.handleStatus(
+                try decode(PubSubStatusMessage.self), from: sender, node.context, node.replica)
         case .publishReply:
-            node.pubSub.onPublishReply(
-                try decode(PublishReplyMessage.self), request, from: sender, &node.context)
+            node.pubSub.handlePublishReply(
+                try decode(PublishReplyMessage.self), request, from: sender, node.context)
         case .writeBatch:
             try require(
                 node.peerBatches.handleWriteBatch(
-                    body, from: sender, epoch: epoch, &node.context, &node.replica))
+                    body, from: sender, epoch: epoch, node.context, node.replica))
         case .writeBatchReply:
             try require(
-                node.writes.handleWriteBatchReply(body, from: sender, &node.context, &node.replica))
+                node.writes.handleWriteBatchReply(body, from: sender, node.context, node.replica))
         case .versionBatch:
             try require(
                 node.peerBatches.handleReadBatch(
-                    body, from: sender, epoch: epoch, &node.context, &node.replica))
+                    body, from: sender, epoch: epoch, node.context, node.replica))
         case .versionBatchReply:
             try require(
-                node.reads.handleVersionBatchReply(body, from: sender, &node.context, &node.replica)
+                node.reads.handleVersionBatchReply(body, from: sender, node.context, node.replica)
             )
         case .subscribers:
-            node.pubSub.onSubscribers(
-                try decode(SubscribersMessage.self), request, from: sender, &node.context)
+            node.pubSub.handleSubscribers(
+                try decode(SubscribersMessage.self), request, from: sender, node.context)
         case .subscribersReply:
-            node.pubSub.onSubscribersReply(
-                try decode(SubscribersReplyMessage.self), request, from: sender, &node.context)
+            node.pubSub.handleSubscribersReply(
+                try decode(SubscribersReplyMessage.self), request, from: sender, node.context)
         case .readBatch:
             try require(
                 node.peerBatches.handleReadBatch(
-                    body, wantingValues: true, from: sender, epoch: epoch, &node.context,
-                    &node.replica))
+                    body, wantingValues: true, from: sender, epoch: epoch, node.context,
+                    node.replica))
         case .readBatchReply:
             try require(
-                node.reads.handleReadBatchReply(body, from: sender, &node.context, &node.replica))
+                node.reads.handleReadBatchReply(body, from: sender, node.context, node.replica))
         case .outcomeQuery:
             let reply = node.replica.handleOutcomeQuery(
                 try decode(ForwardedCommandOutcomeQuery.self), for: sender, epoch: epoch,
@@ -234,55 +235,55 @@ struct IncomingMessage {
             _ = node.context.send(reply, request, to: sender)
         case .outcomeReply:
             node.atomicCommands.handleOutcomeReply(
-                try decode(OutcomeReply.self), of: request, from: sender, &node.context,
-                &node.replica)
+                try decode(OutcomeReply.self), of: request, from: sender, node.context,
+                node.replica)
         case .spaceQuery:
             node.replica.compress(toFit: try decode(SpaceQueryMessage.self).need)
             let reply = SpaceReplyMessage(free: node.replica.freeSpace)
             _ = node.context.send(reply, request, to: sender)
         case .spaceReply:
             node.transactions.handleFreeSpace(
-                try decode(SpaceReplyMessage.self).free, of: sender, for: request, &node.context,
-                &node.replica)
+                try decode(SpaceReplyMessage.self).free, of: sender, for: request, node.context,
+                node.replica)
         case .transactionProgress:
             let message = try decode(TransactionProgressMessage.self)
-            node.promiseResolver.recordProgress(of: message.transaction, by: sender, &node.context)
+            node.promiseResolver.recordProgress(of: message.transaction, by: sender, node.context)
         case .chunksPinned:
             node.replica.pinnedChunks.pin(
                 allChunksOf: try decode(ChunksPinnedMessage.self).collection,
                 now: node.context.now.instant)
         case .rebalanceReport:
-            node.rebalancer.record(try decode(RebalanceReport.self), of: sender, &node.context)
+            node.rebalancer.record(try decode(RebalanceReport.self), of: sender, node.context)
             node.rebalancer.scheduleWake(node.context)
         case .registerRequest:
-            node.register.handleRequest(try decode(RegisterRequest.self), envelope, &node.context)
+            node.register.handleRequest(try decode(RegisterRequest.self), envelope, node.context)
         case .registerReply:
-            node.register.handleReply(try decode(RegisterReply.self), envelope, &node.context)
+            node.register.handleReply(try decode(RegisterReply.self), envelope, node.context)
         case .journalSubscribe:
             node.journalService.subscribe(
-                try decode(JournalSubscribeMessage.self), as: .init(envelope), &node.context,
-                &node.replica)
+                try decode(JournalSubscribeMessage.self), as: .init(envelope), node.context,
+                node.replica)
         case .journalCredit:
             node.journalService.grant(
-                try decode(JournalCreditMessage.self), to: .init(envelope), &node.context)
+                try decode(JournalCreditMessage.self), to: .init(envelope), node.context)
         case .journalCancel:
             _ = try decode(JournalCancelMessage.self)
-            node.journalService.cancel(.init(envelope), &node.context)
+            node.journalService.cancel(.init(envelope), node.context)
         case .journalBatch:
             let message = try decode(JournalBatchMessage.self)
-            node.feeds.recipient(of: request)?.receive(message, envelope, &node.context)
+            node.feeds.recipient(of: request)?.receive(message, envelope, node.context)
         case .journalInspect:
             let reply = node.journalService.inspect(
-                try decode(JournalInspectMessage.self), &node.context, node.replica)
+                try decode(JournalInspectMessage.self), node.context, node.replica)
             _ = node.context.send(reply, request, to: sender)
         case .journalInspectReply:
             let message = try decode(JournalInspectReply.self)
             node.feeds.recipient(of: request)?.inspection?.receive(message, envelope)
         case .journalActivation:
             node.journalService.activate(
-                for: try decode(JournalActivationMessage.self).remaining, &node.context,
-                &node.replica)
-        case .journalProbe: try deliverJournalProbe(to: &node)
+                for: try decode(JournalActivationMessage.self).remaining, node.context,
+                node.replica)
+        case .journalProbe: try deliverJournalProbe(to: node)
         case .journalProbeReply:
             let message = try decode(JournalProbeReply.self)
             node.feeds.recipient(of: request)?.receive(message, envelope)
@@ -292,60 +293,60 @@ struct IncomingMessage {
             _ = node.context.send(reply, request, to: sender)
         case .statusReply:
             node.statusQueries.finish(
-                request, try decode(StatusReplyMessage.self).response, &node.context)
+                request, try decode(StatusReplyMessage.self).response, node.context)
         case .jobNotice: node.jobs.handle(try decode(JobNotice.self), node.context)
         case .prepareBatch:
             try require(
                 node.peerBatches.handlePrepareBatch(
-                    body, from: sender, epoch: epoch, &node.context, &node.replica))
+                    body, from: sender, epoch: epoch, node.context, node.replica))
         case .acceptBatch:
             try require(
                 node.peerBatches.handleAcceptBatch(
-                    body, from: sender, epoch: epoch, &node.context, &node.replica))
+                    body, from: sender, epoch: epoch, node.context, node.replica))
         case .forwardBatch:
             try require(
                 node.atomicCommands.proposer.handleForwardBatch(
-                    body, from: sender, &node.context, &node.replica)
+                    body, from: sender, node.context, node.replica)
             )
         case .forwardBatchReply:
             try require(
                 node.atomicCommands.handleForwardBatchReply(
-                    body, from: sender, &node.context, &node.replica))
+                    body, from: sender, node.context, node.replica))
         case .deltaBatch:
             try require(
                 node.peerBatches.handleDeltaBatch(
-                    body, from: sender, epoch: epoch, &node.context, &node.replica))
+                    body, from: sender, epoch: epoch, node.context, node.replica))
         case .deltaBaseMissing:
             _ = try decode(DeltaBaseMissingMessage.self)
-            node.writes.resend(request, to: sender, &node.context, &node.replica)
+            node.writes.resend(request, to: sender, node.context, node.replica)
         case .track:
             node.holders.handle(
-                try decode(TrackMessage.self), envelope, &node.context, &node.replica)
+                try decode(TrackMessage.self), envelope, node.context, node.replica)
         case .invalidate:
             node.tracker.handle(try decode(InvalidateMessage.self), envelope, node.context)
         }
     }
 
-    private func deliverWrite(to node: inout Node) throws(Malformed) {
+    private func deliverWrite(to node: Node) throws(Malformed) {
         guard
             let reply = node.replica.replicaWrite(
-                body, epoch: epoch, maxValueSize: .max, &node.context)
+                body, epoch: epoch, maxValueSize: .max, node.context)
         else {
             throw Malformed()
         }
         _ = node.context.send(WriteReplyMessage(reply), request, to: sender)
     }
 
-    private func deliverWriteReply(to node: inout Node) throws(Malformed) {
+    private func deliverWriteReply(to node: Node) throws(Malformed) {
         let message = try decode(WriteReplyMessage.self)
         if !node.writes.handleWriteReply(
-            message.reply, of: request, from: sender, &node.context, &node.replica)
+            message.reply, of: request, from: sender, node.context, node.replica)
         {
-            node.handoff.handleWriteReply(message.reply, of: request, from: sender, &node.context)
+            node.handoff.handleWriteReply(message.reply, of: request, from: sender, node.context)
         }
     }
 
-    private func deliverTopology(to node: inout Node) throws(Malformed) {
+    private func deliverTopology(to node: Node) throws(Malformed) {
         // Every peer sends each new topology, so most of them need not be decoded.
         guard epoch != node.context.epoch || node.context.topology?.plan == nil else {
             return node.formation.stopWaiting(for: sender)
@@ -355,24 +356,24 @@ struct IncomingMessage {
         node.adopt(topology)
     }
 
-    private func deliverPull(to node: inout Node) throws(Malformed) {
+    private func deliverPull(to node: Node) throws(Malformed) {
         let message = try decode(RecoveryPullMessage.self)
-        let limit = node.recovery.limitOfLostWrites(&node.context)
-        let reply = node.replica.handlePull(message, epoch: epoch, resetLimit: limit, &node.context)
+        let limit = node.recovery.limitOfLostWrites(node.context)
+        let reply = node.replica.handlePull(message, epoch: epoch, resetLimit: limit, node.context)
         guard let reply else { return }
         _ = node.context.send(.pullReply, request, reply, to: sender)
     }
 
     /// Answers the request that every peer sends once a second, with all periodic reports.
-    private func deliverClockRequest(to node: inout Node) throws(Malformed) {
+    private func deliverClockRequest(to node: Node) throws(Malformed) {
         _ = try decode(ClockMessage.self)
-        node.reporter.sendReport(to: sender, &node.context, node.replica)
-        node.pubSub.sendStatus(to: sender, &node.context)
+        node.reporter.sendReport(to: sender, node.context, node.replica)
+        node.pubSub.sendStatus(to: sender, node.context)
         let grant = node.register.grantLease(to: sender, node.context)
-        node.clockSync.onClock(request, to: sender, grant: grant, &node.context)
+        node.clockSync.handleClock(request, to: sender, grant: grant, node.context)
     }
 
-    private func deliverMembership(to node: inout Node) throws(Malformed) {
+    private func deliverMembership(to node: Node) throws(Malformed) {
         var isMessage = false
         node.stepGossip {
             isMessage = $0.receive(stream: Array(body)[...], from: sender, now: $1, into: &$2)
@@ -380,24 +381,24 @@ struct IncomingMessage {
         try require(isMessage)
     }
 
-    private func deliverMemberReport(to node: inout Node) throws(Malformed) {
+    private func deliverMemberReport(to node: Node) throws(Malformed) {
         let message = try decode(MemberReportMessage.self)
-        if node.reporter.handle(message, from: sender, &node.context) {
-            node.register.forgetVotes(&node.context)
-            node.recovery.startForOldCopy(seenBy: sender, &node.context, &node.replica)
+        if node.reporter.handle(message, from: sender, node.context) {
+            node.register.forgetVotes(node.context)
+            node.recovery.startForOldCopy(seenBy: sender, node.context, node.replica)
         }
         if node.context.topology == nil { node.seekTopology() }
         node.replica.resumeEviction(node.context)
     }
 
-    private func deliverJournalProbe(to node: inout Node) throws(Malformed) {
+    private func deliverJournalProbe(to node: Node) throws(Malformed) {
         let message = try decode(JournalProbeMessage.self)
         let verified = node.antiEntropy.peerStates.mapValues(\.verifiedAt)
         guard let reply = node.journalService.probe(message, verified, node.context, node.replica)
         else { return }
         _ = node.context.send(reply, request, to: sender)
         if node.journalService.takeDueComparison(for: message, node.context) {
-            node.antiEntropy.compareNow(&node.context)
+            node.antiEntropy.compareNow(node.context)
         }
     }
 }

@@ -37,9 +37,9 @@ extension Node {
 
     /// Converts the machine's clock readings to cluster time and advances the node to it. The
     /// runtime calls this once per event-loop iteration and passes the result with every event.
-    package mutating func advanceClock(_ raw: MonotonicAndWallTime) -> MonotonicAndWallTime {
+    package func advanceClock(_ raw: MonotonicAndWallTime) -> MonotonicAndWallTime {
         let now = context.time.corrected(raw)
-        replica.advance(to: now, &context)
+        replica.advance(to: now, context)
         return context.now
     }
 
@@ -48,7 +48,7 @@ extension Node {
 
     /// Converts the machine's clock readings to the cluster's wall time, without advancing the
     /// node.
-    package func wall(at raw: MonotonicAndWallTime) -> WallTime {
+    package func wall(at raw: MonotonicAndWallTime) -> GrepvineTime {
         var time = context.time
         return time.corrected(raw).wall
     }

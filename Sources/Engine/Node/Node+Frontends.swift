@@ -12,23 +12,24 @@ package import GrepvineTransport
 extension Node {
     /// Starts a Redis read on the fast path. Returns false, without side effects, if the caller
     /// must submit a `Request` instead.
-    package mutating func begin(
-        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
+    package func begin(
+        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
+        _ id: RequestID,
         projection: AtomicCommand? = nil
     ) -> Bool {
         canAcceptRequests
-            && reads.begin(getting: key, hash, level: level, id, projection: projection, &context)
+            && reads.begin(getting: key, hash, level: level, id, projection: projection, context)
     }
 
     /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the
     /// caller must submit a `Request` instead.
-    package mutating func begin(
+    package func begin(
         setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
-        expiry: WallTime?, level: Consistency?, _ id: RequestID
+        expiry: GrepvineTime?, level: GrepvineConsistency?, _ id: RequestID
     ) -> Bool {
         canAcceptRequests
             && writes.begin(
-                setting: key, hash, to: value, expiry: expiry, level: level, id, &context)
+                setting: key, hash, to: value, expiry: expiry, level: level, id, context)
     }
 
     /// Submits a request on one key. The caller has checked `canAcceptRequests` and must call
@@ -38,7 +39,7 @@ extension Node {
     ///   - command: A plain read or write as an atomic command. The node may run that instead, in a
     ///     batch or on another node, and the response is then `.atomic`.
     ///   - isFollowed: Whether the connection's next command has the same key.
-    package mutating func submit(
+    package func submit(
         _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil, isFollowed: Bool
     ) {
         handleRequest(request, id, as: command, deadline: nil, isHeld: isFollowed)
@@ -47,14 +48,14 @@ extension Node {
 
     /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
     /// keys that match a pattern, with an effect that asks the runtime to list them.
-    package mutating func run(_ transaction: Transaction, _ request: RequestID) {
+    package func run(_ transaction: Transaction, _ request: RequestID) {
         guard requireTopology(request) else { return }
         context.metrics.requests += 1
         if transaction.blockTimeout != nil {
             guard context.requireClusterTime(request) else { return }
-            blocked.begin(transaction, request, &context)
+            blocked.begin(transaction, request, context)
         } else if admit(.transaction(transaction, request), request) {
-            transactions.run(transaction, request, &context, &replica)
+            transactions.run(transaction, request, context, replica)
         }
         dispatchEvents()
         startQueuedTransactions()
@@ -62,8 +63,8 @@ extension Node {
     }
 
     /// Returns this node's copy of a key or chunk, for a `TransactionTask`.
-    package mutating func localValue(of key: Key) -> StoredValue? {
-        replica.localValue(of: key, &context)
+    package func localValue(of key: GrepvineKey) -> StoredValue? {
+        replica.localValue(of: key, context)
     }
 
     /// Number of clients that are waiting in a blocking command such as BLPOP.
@@ -71,8 +72,8 @@ extension Node {
 
     /// Unblocks a client as CLIENT UNBLOCK does, with a timeout reply or an error. Returns false if
     /// the client is not blocked.
-    package mutating func unblock(_ session: UInt64, withError: Bool) -> Bool {
-        blocked.unblock(session, withError: withError, &tracker, &context)
+    package func unblock(_ session: UInt64, withError: Bool) -> Bool {
+        blocked.unblock(session, withError: withError, &tracker, context)
     }
 
     /// Whether FLUSHDB may run as FLUSHALL if no other database has keys. Only a single node
@@ -82,16 +83,16 @@ extension Node {
     }
 
     /// Starts a FLUSHALL that fails with `FlushCoordinator.refusal` if another database has keys.
-    package mutating func flushAll(for database: Int, _ request: RequestID) {
+    package func flushAll(for database: Int, _ request: RequestID) {
         guard requireTopology(request) else { return }
         context.metrics.requests += 1
-        flushes.begin(request, onlyDatabase: database, &context, &replica)
+        flushes.begin(request, onlyDatabase: database, context, replica)
         dispatchEvents()
     }
 
     /// Ends a read that has returned a chunked collection, or replaces it with `retry`, which runs
     /// before the connection's later requests on the key.
-    package mutating func continueChunkedRead(_ id: RequestID, with retry: Request?) {
+    package func continueChunkedRead(_ id: RequestID, with retry: Request?) {
         if let ticket = context.replies.holds.takeTicket(of: id) {
             if let retry {
                 var id = id
@@ -110,82 +111,82 @@ extension Node {
 
     /// Answers a get that needs neither another owner nor the disk. Returns nil, without counting a
     /// request, if the caller must submit a `Request` instead.
-    package mutating func readImmediately(_ key: Key, level: Consistency?, atLeast: Version?)
-        -> Entry??
+    package func readImmediately(
+        _ key: GrepvineKey, level: GrepvineConsistency?, atLeast: GrepvineVersion?
+    )
+        -> GrepvineEntry??
     {
         guard canAcceptRequests else { return nil }
-        return replica.readImmediately(key, level: level, atLeast: atLeast, &context)
+        return replica.readImmediately(key, level: level, atLeast: atLeast, context)
     }
 
     /// Starts the read behind WATCH; see `ReadPath.watch`.
-    package mutating func watch(_ key: Key, _ id: RequestID) {
+    package func watch(_ key: GrepvineKey, _ id: RequestID) {
         context.metrics.requests += 1
         guard validate(key, id), context.requireClusterTime(id) else { return }
-        reads.watch(key, id, &context, &replica)
+        reads.watch(key, id, context, replica)
         dispatchEvents()
     }
 
     /// Replies with a page of keys; see `KeyspaceQueryCoordinator.listAtQuorum`.
-    package mutating func listAtQuorum(
+    package func listAtQuorum(
         _ selection: KeySelection, prefixes: KeyPrefixes?, from cursor: UInt64, _ request: RequestID
     ) {
         guard requireTopology(request) else { return }
         keyspaceQueries.listAtQuorum(
-            selection, prefixes: prefixes, from: cursor, request, &context, replica)
+            selection, prefixes: prefixes, from: cursor, request, context, replica)
     }
 }
 
 /// The only ways in which front ends and the runtime change the local replica.
-///
-/// Each method takes the whole node. The server keeps its node in a class property, where separate
-/// accesses to `replica` and `context` in one call would violate exclusivity.
 extension Node {
     /// Reads from the local store if the consistency level needs no other replica. The record is
     /// valid until the next mutation.
     @inline(__always)
-    package mutating func readLocally(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?
+    package func readLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
+        level: GrepvineConsistency?
     ) -> LocalReplica.LocalRead {
-        replica.readLocally(key, partition, hash, level: level, &context)
+        replica.readLocally(key, partition, hash, level: level, context)
     }
 
     /// Writes to the local store if this node is the key's only owner.
     @inline(__always)
-    package mutating func writeLocally(
+    package func writeLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, expiry: WallTime?, level: Consistency?
+        value: UnsafeRawBufferPointer, expiry: GrepvineTime?, level: GrepvineConsistency?
     ) -> LocalReplica.LocalWrite {
         replica.writeLocally(
-            key, partition, hash, value: value, expiry: expiry, level: level, &context)
+            key, partition, hash, value: value, expiry: expiry, level: level, context)
     }
 
     /// Whether a GET or SET accesses the local store immediately, which makes prefetching
     /// worthwhile.
-    package func accessesStoreImmediately(readingAt level: Consistency?) -> Bool {
+    package func accessesStoreImmediately(readingAt level: GrepvineConsistency?) -> Bool {
         replica.accessesStoreImmediately(readingAt: level, context)
     }
 
     /// Serves a frame from a client that coordinates its own reads and writes.
     ///
     /// - Parameter served: The number of items served before an earlier call for this frame paused.
-    package mutating func serveDirectClient(
+    package func serveDirectClient(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after served: Int,
         for holder: MemoryHolder, output: inout IOBuffer
     ) -> DirectClientHandler.Progress {
         antiEntropy.lastServed = context.now.instant
         return directClientHandler.handle(
-            header, body, after: served, for: holder, output: &output, &context, &replica)
+            header, body, after: served, for: holder, output: &output, context, replica)
     }
 
     /// Stores a hint for a write that a client coordinated and an owner missed. Returns false if
     /// the message is malformed.
-    package mutating func storeHint(fromClient body: UnsafeRawBufferPointer) -> Bool {
+    package func storeHint(fromClient body: UnsafeRawBufferPointer) -> Bool {
         defer { dispatchEvents() }
-        return handoff.storeHint(fromClient: body, &context, replica)
+        return handoff.storeHint(fromClient: body, context, replica)
     }
 
     /// Answers the reads that were waiting for promises that have now ended.
-    mutating func resumeDeferredReads() {
+    func resumeDeferredReads() {
         while let hash = replica.takeFreedKey() {
             guard !replica.deferredReads.isEmpty else { continue }
             let promised = replica.promises.ballot(of: hash)
@@ -195,31 +196,30 @@ extension Node {
         }
     }
 
-    mutating func answer(_ read: DeferredRead) {
+    func answer(_ read: DeferredRead) {
         if read.sender == context.id {
             reads.readLocalReplica(
-                wantsValue: read.wantsValue, for: read.request, mayWait: false, &context, &replica)
+                wantsValue: read.wantsValue, for: read.request, mayWait: false, context, replica)
         } else {
-            replica.answer(read, &context)
+            replica.answer(read, context)
         }
         dispatchEvents()
     }
 
     /// Subscribes a client, and collects keyspace notifications if the subscription needs them.
-    package mutating func subscribe(
+    package func subscribe(
         _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8]
     ) {
-        pubSub.subscribe(client, to: kind, name, &context, &replica)
+        pubSub.subscribe(client, to: kind, name, context, replica)
     }
 
     /// Starts a request that the front end has authorised.
-    package mutating func submit(_ request: SubscriptionRequest, by caller: Caller, _ id: RequestID)
-    {
-        pubSub.handle(request, caller.permissions, id, &context, &replica)
+    package func submit(_ request: SubscriptionRequest, by caller: Caller, _ id: RequestID) {
+        pubSub.handle(request, caller.permissions, id, context, replica)
     }
 
     /// Validates the handshake of a peer or client and returns the reply.
-    package mutating func handleHello(
+    package func handleHello(
         _ hello: HandshakeHello, from address: String
     ) -> Result<HandshakeWelcome, HandshakeError> {
         let reply = context.handleHello(hello, from: address, isPersistent: replica.isPersistent)
@@ -234,49 +234,49 @@ extension Node {
 
     /// Returns a memory page that the store will soon write to, so that another thread can take the
     /// page fault in advance.
-    package mutating func takeUpcomingPage() -> HugePageToPrefault? {
+    package func takeUpcomingPage() -> HugePageToPrefault? {
         guard let page = replica.takeUpcomingPage() else { return nil }
         return recovery.isReceiving && !recovery.moves.pacer.isUnderLoad(context)
             ? page.alternate : page
     }
 
     /// Calls `body` with the replica and the context in a single access to the node.
-    mutating func withReplica<Value>(
-        _ body: (inout LocalReplica, inout NodeContext) -> Value
+    func withReplica<Value>(
+        _ body: (LocalReplica, NodeContext) -> Value
     ) -> Value {
-        body(&replica, &context)
+        body(replica, context)
     }
 }
 
 // The write-ahead log and checkpoints.
 extension Node {
     /// Calls `body` with the bytes appended to the log since the last call.
-    package mutating func drainLog(
+    package func drainLog(
         _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
     ) {
         replica.drainLog(body)
     }
 
     /// Reports that the log has been synced up to an earlier value of `store.logEnd`.
-    package mutating func recordSync(upTo position: LogPosition) {
+    package func recordSync(upTo position: LogPosition) {
         replica.recordSync(upTo: position)
     }
 
     /// Compacts until a log file can be deleted, if at least `minDeadBytes` can be reclaimed.
-    package mutating func compactForLogSpace(minDeadBytes: Int) {
+    package func compactForLogSpace(minDeadBytes: Int) {
         replica.compactForLogSpace(minDeadBytes: minDeadBytes)
     }
 
     /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
-    package mutating func makeCheckpoint() -> (checkpoint: Checkpoint, freed: [UInt64]) {
+    package func makeCheckpoint() -> (checkpoint: Checkpoint, freed: [UInt64]) {
         replica.makeCheckpoint(context)
     }
 
     /// Reports that a checkpoint is on disk.
-    package mutating func checkpointWasWritten(_ sequence: UInt64) {
-        replica.checkpointWasWritten(sequence, &context)
-        tombstoneGC.checkpointWasWritten(sequence, &context)
-        recovery.advanceMoves(&context, &replica)
+    package func checkpointWasWritten(_ sequence: UInt64) {
+        replica.checkpointWasWritten(sequence, context)
+        tombstoneGC.checkpointWasWritten(sequence, context)
+        recovery.advanceMoves(context, replica)
         dispatchEvents()
     }
 }

@@ -9,7 +9,7 @@ import GrepvineStorage
 /// Validation and dispatch of client requests from all front ends.
 extension Node {
     /// - Parameter isHeld: Whether a command on the same key follows, for which this one waits.
-    mutating func handleRequest(
+    func handleRequest(
         _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil, deadline: Duration?,
         isHeld: Bool = false
     ) {
@@ -23,7 +23,7 @@ extension Node {
             return start(request, id, deadline: deadline)
         }
         if id.origin == .client || id.origin == .ingest { context.hotKeys.record(key) }
-        if case .trackedGet = request { tracker.open(id.session, nil, &context) }
+        if case .trackedGet = request { tracker.open(id.session, nil, context) }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key)
         guard
@@ -37,7 +37,7 @@ extension Node {
 
     /// Starts the queued requests that no longer have to wait, because the previous request on the
     /// same connection and key has been replied to.
-    mutating func startQueuedRequests() {
+    func startQueuedRequests() {
         let deadline = context.operationDeadline
         while let (next, written) = context.replies.order.takeReady(until: deadline) {
             guard context.now.instant < next.deadline else {
@@ -70,18 +70,18 @@ extension Node {
     ///
     /// - Parameter written: The newest version that the same connection has just written to the
     ///   key. Reads return nothing older, even at ONE (rule R4).
-    mutating func start(
+    func start(
         _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil,
-        after written: Version, until end: Instant
+        after written: GrepvineVersion, until end: Instant
     ) {
         guard admit(.request(request, id, after: written, until: end), id) else { return }
         execute(request, id, as: command, after: written, until: end)
     }
 
     /// Starts a single-key request whose reply has been admitted to the `MemoryBudget`.
-    mutating func execute(
+    func execute(
         _ request: Request, _ id: RequestID, as command: AtomicCommand? = nil,
-        after written: Version, until end: Instant
+        after written: GrepvineVersion, until end: Instant
     ) {
         switch request {
         case .get(let key, let level, let atLeast):
@@ -92,14 +92,14 @@ extension Node {
             let projection = isRemote && command.map(ReadExtent.init) != .all ? command : nil
             if atLeast == nil, others.isEmpty, projection == nil,
                 level == .quorum || written == .zero,
-                reads.begin(key, level, id, until: end, &context, replica)
+                reads.begin(key, level, id, until: end, context, replica)
             {
                 return
             }
             reads.read(
                 key, level: level, atLeast: atLeast ?? written, projection: projection,
                 purpose: .get(id, others),
-                deadline: end, &context, &replica)
+                deadline: end, context, replica)
         case .trackedGet(let key, let atLeast):
             guard validate(key, id) else { return }
             startTrackedRead(key, id, atLeast: atLeast ?? written, until: end)
@@ -110,7 +110,7 @@ extension Node {
             else { return }
             if retrying == nil, (level ?? context.configuration.writeConsistency) == .quorum,
                 writes.begin(
-                    setting: key, value, contentType, expiration, id, until: end, &context, replica)
+                    setting: key, value, contentType, expiration, id, until: end, context, replica)
             {
                 return
             }
@@ -126,49 +126,49 @@ extension Node {
         case .atomic(_, let command) where command.mutation != nil:
             let cause = "'\(command.name)' is not a single-key command"
             context.reply(
-                .failure(Failure(.badRequest, cause: cause, outcome: .notApplied)), to: id)
+                .failure(GrepvineFailure(.badRequest, cause: cause, outcome: .notApplied)), to: id)
         case .atomic(let key, let command):
             guard validate(key, id) else { return }
-            if let reply = replica.localReply(to: command, on: key, &context) {
+            if let reply = replica.localReply(to: command, on: key, context) {
                 return context.reply(.atomic(reply, .zero), to: id)
             }
             guard context.requireClusterTime(id) else { return }
             if command.isCompute {
                 return atomicCommands.start(
-                    compute: command, on: key, id, until: end, &context, &replica)
+                    compute: command, on: key, id, until: end, context, replica)
             }
             let mayBatch = context.replies.order.hasWaiting && command.isBatchable
             let more =
                 mayBatch
-                ? replySizes.takeCommands(toBatchWith: command, key, id, &context, &replica) : []
+                ? replySizes.takeCommands(toBatchWith: command, key, id, context, replica) : []
             let queued =
                 more.isEmpty
                 ? QueuedCommand(command, for: .client(id), until: end)
                 : QueuedCommand(
                     AtomicCommand(batching: [command] + more.map(\.operation)),
                     for: .clients([id] + more.map(\.id)), until: end)
-            atomicCommands.execute(queued, on: key, &context, &replica)
+            atomicCommands.execute(queued, on: key, context, replica)
         default: break
         }
     }
 
     /// Starts a request that does not read or write a single key.
-    private mutating func start(_ request: Request, _ id: RequestID, deadline: Duration?) {
+    private func start(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
         case .get, .set, .delete, .expire, .atomic: break
         case .trackedGet: break
-        case .invalidations(let sequence): tracker.poll(id, after: sequence, &context)
+        case .invalidations(let sequence): tracker.poll(id, after: sequence, context)
         case .grep(let query):
             guard requireTopology(id) else { return }
-            greps.begin(query, id, deadline: deadline, &context, replica)
+            greps.begin(query, id, deadline: deadline, context, replica)
         case .ingest(let batch):
             guard requireTopology(id) else { return }
-            if ingest.begin(batch, id, deadline: deadline, &context) { advanceIngest() }
-        case .grepNext(let stream): greps.next(stream, id, &context, replica)
-        case .grepCancel(let stream): greps.cancel(stream, id, &context)
-        case .changes(let query): if requireTopology(id) { feeds.open(query, id, &context) }
-        case .changesNext(let stream): feeds.next(stream, id, &context)
-        case .changesCancel(let stream): feeds.cancel(stream, id, &context)
+            if ingest.begin(batch, id, deadline: deadline, context) { advanceIngest() }
+        case .grepNext(let stream): greps.next(stream, id, context, replica)
+        case .grepCancel(let stream): greps.cancel(stream, id, context)
+        case .changes(let query): if requireTopology(id) { feeds.open(query, id, context) }
+        case .changesNext(let stream): feeds.next(stream, id, context)
+        case .changesCancel(let stream): feeds.cancel(stream, id, context)
         case .topology:
             context.reply(
                 context.topology.map(Response.topology) ?? .failure(notReadyFailure), to: id)
@@ -179,10 +179,10 @@ extension Node {
             context.reply(.failure(AccessDenial.unauthenticated.failure(user: "")), to: id)
         case .systemRecord(let request):
             guard requireTopology(id) else { return }
-            atomicCommands.start(request, id, deadline: deadline, &context, &replica)
+            atomicCommands.start(request, id, deadline: deadline, context, replica)
         case .statistics(let query):
             guard requireTopology(id) else { return }
-            keyspaceQueries.beginStatistics(query, id, deadline: deadline, &context, replica)
+            keyspaceQueries.beginStatistics(query, id, deadline: deadline, context, replica)
         case .members: context.reply(.members(members().sorted { $0.name < $1.name }), to: id)
         case .explain(let key):
             context.reply(context.placement(of: key, replica) ?? .failure(notReadyFailure), to: id)
@@ -191,47 +191,49 @@ extension Node {
             context.reply(.prefixRule(context.prefixRules.rule(for: key)), to: id)
         case .flush:
             guard requireTopology(id) else { return }
-            flushes.begin(id, &context, &replica)
+            flushes.begin(id, context, replica)
         case .settings: context.reply(report(.settings), to: id)
         case .health: context.reply(report(.health), to: id)
-        case .keyring(let request): keyring.onKeyring(request, id, &context)
+        case .keyring(let request): keyring.handleKeyring(request, id, context)
         case .repair(let request): context.reply(handleRepairRequest(request), to: id)
         case .chaos(let request):
             guard context.configuration.allowsChaos else {
                 return context.reply(.failure(Self.chaosDisabled), to: id)
             }
-            context.effects.append(.chaos(request, id))
+            context.perform(.chaos(request, id))
         }
     }
 
     /// Starts a mutation as a Paxos round or as a plain write (rule W7).
-    private mutating func write(
-        _ change: Mutation.Change, _ expiration: Expiration, to key: Key, _ level: Consistency?,
-        _ retrying: Version?, _ id: RequestID, after written: Version = .zero, until end: Instant
+    private func write(
+        _ change: Mutation.Change, _ expiration: GrepvineExpiration, to key: GrepvineKey,
+        _ level: GrepvineConsistency?,
+        _ retrying: GrepvineVersion?, _ id: RequestID, after written: GrepvineVersion = .zero,
+        until end: Instant
     ) {
         let level = level ?? context.configuration.writeConsistency
         let mutation = Mutation(change, expiration, level: level)
         let client = ClientWrite(id, key, level, retrying: retrying, until: end)
         if retrying == nil, context.needsRound(mutation, on: key) {
             atomicCommands.execute(
-                QueuedCommand(mutation, for: client), on: key, &context, &replica)
+                QueuedCommand(mutation, for: client), on: key, context, replica)
         } else if change == .delete {
             reads.read(
                 key, level: level, atLeast: written, purpose: .delete(client), deadline: end,
-                &context, &replica)
+                context, replica)
         } else {
-            writes.write(mutation, for: client, &context, &replica)
+            writes.write(mutation, for: client, context, replica)
         }
     }
 
     /// Returns true if the node has joined a cluster; otherwise fails the request.
-    mutating func requireTopology(_ id: RequestID) -> Bool {
+    func requireTopology(_ id: RequestID) -> Bool {
         if context.topology != nil { return true }
         context.reply(.failure(notReadyFailure), to: id)
         return false
     }
 
-    mutating func validate(_ key: Key, _ id: RequestID) -> Bool {
+    func validate(_ key: GrepvineKey, _ id: RequestID) -> Bool {
         if context.routes.maxOwnerCount == 0 {
             context.reply(.failure(notReadyFailure), to: id)
             return false
@@ -241,16 +243,16 @@ extension Node {
         return false
     }
 
-    var notReadyFailure: Failure {
-        Failure(.notReady, formation.notReadyMessage(context))
+    var notReadyFailure: GrepvineFailure {
+        GrepvineFailure(.notReady, formation.notReadyMessage(context))
     }
 
-    private static let queueTimeout = Failure(
+    private static let queueTimeout = GrepvineFailure(
         .timedOut,
         "timed out waiting for an earlier request for the same key on this connection;"
             + " nothing was written")
 
-    private static let chaosDisabled = Failure(
+    private static let chaosDisabled = GrepvineFailure(
         .notEnabled, "chaos is off: start the node with --enable-chaos")
 
 }
@@ -300,14 +302,14 @@ extension Node {
 
     /// Holds back client requests until the node has tried to connect to each member and has
     /// learned the cluster time, for at most `StartupWait.limit`.
-    package mutating func holdRequestsWhileConnecting() {
+    package func holdRequestsWhileConnecting() {
         startupWait = StartupWait(deadline: context.now.instant + StartupWait.limit)
         pubSub.holdMessagesWhileConnecting(context)
         updateStartupWait(after: .wake)
     }
 
     /// Ends the wait if it is over. The periodic work wakes the node in time for the deadline.
-    mutating func updateStartupWait(after event: NodeEvent) {
+    func updateStartupWait(after event: NodeEvent) {
         if case .linkDown(let peer) = event { startupWait?.unreached.insert(peer) }
         guard let wait = startupWait else { return }
         isHoldingRequests = wait.holdsRequests(context)
@@ -315,7 +317,7 @@ extension Node {
     }
 
     /// Reserves memory for the reply and returns true, or queues the work and returns false.
-    mutating func admit(_ work: MemoryBudget.Continuation, _ id: RequestID) -> Bool {
+    func admit(_ work: MemoryBudget.Continuation, _ id: RequestID) -> Bool {
         context.replies.endReservation(of: id, replySize: nil)
         let estimate = estimateReply(to: work)
         return context.admit(work, estimate, id)
@@ -323,11 +325,11 @@ extension Node {
 
     /// Continues the work for which the `MemoryBudget` has room. The runtime calls this when it has
     /// counted all replies, and again after it has taken the new effects.
-    package mutating func grantMemory() {
+    package func grantMemory() {
         while context.isDrained, let waiter = context.budget.grantNext(at: context.now.instant) {
             switch waiter.continuation {
-            case .effect(let effect): context.effects.append(effect)
-            case .event(let event): context.events.append(event)
+            case .effect(let effect): context.perform(effect)
+            case .event(let event): context.emit(event)
             case .request(_, let id, _, _), .transaction(_, let id): start(waiter, id)
             }
             dispatchEvents()
@@ -337,13 +339,13 @@ extension Node {
         }
     }
 
-    private mutating func start(_ waiter: MemoryBudget.Waiter, _ id: RequestID) {
+    private func start(_ waiter: MemoryBudget.Waiter, _ id: RequestID) {
         let outer = context.enter(context.spans.span(of: id))
         defer { context.enter(outer) }
         let estimate = estimateReply(to: waiter.continuation)
         context.budget.hold(estimate.bytes, for: waiter.holder)
         if case .transaction(let transaction, _) = waiter.continuation {
-            return transactions.run(transaction, id, &context, &replica)
+            return transactions.run(transaction, id, context, replica)
         }
         guard case .request(let request, _, let written, var end) = waiter.continuation else {
             return
@@ -355,7 +357,7 @@ extension Node {
         {
             let text = "timed out waiting for memory (client-memory); nothing was written"
             guard context.now.instant < end else {
-                return context.reply(.failure(Failure(.overloaded, text)), to: id)
+                return context.reply(.failure(GrepvineFailure(.overloaded, text)), to: id)
             }
         } else {
             end = end + (context.now.instant - waiter.since)
@@ -363,7 +365,7 @@ extension Node {
         execute(request, id, after: written, until: end)
     }
 
-    private mutating func estimateReply(to work: MemoryBudget.Continuation)
+    private func estimateReply(to work: MemoryBudget.Continuation)
         -> ReplyEstimate
     {
         var estimate = ReplyEstimate()
@@ -371,24 +373,24 @@ extension Node {
         case .request(.get(let key, _, _), _, _, _), .request(.trackedGet(let key, _), _, _, _):
             estimate.bytes = key.bytes.withUnsafeBytes { expectedBytes($0) }
         case .request(.atomic(let key, let command), _, _, _):
-            replySizes.add(command, on: key, to: &estimate, &context, &replica)
+            replySizes.add(command, on: key, to: &estimate, context, replica)
             estimate.bytes += replica.writeMemory(of: command, on: key)
         case .request, .effect, .event: break
         case .transaction(let transaction, _):
-            return replySizes.estimate(transaction, &context, &replica)
+            return replySizes.estimate(transaction, context, replica)
         }
         return estimate
     }
 
-    package mutating func expectedReplySize(of command: AtomicCommand, on key: Key) -> Int {
-        replySizes.expectedReplySize(of: command, on: key, &context, &replica)
+    package func expectedReplySize(of command: AtomicCommand, on key: GrepvineKey) -> Int {
+        replySizes.expectedReplySize(of: command, on: key, context, replica)
     }
 
     package func mayBeChunked(_ key: UnsafeRawBufferPointer, readBy session: UInt64) -> Bool {
         replySizes.mayBeChunked(key, readBy: session, context, replica)
     }
 
-    package mutating func recordChunkedKey(_ key: Key) {
+    package func recordChunkedKey(_ key: GrepvineKey) {
         replySizes.recordChunkedKey(key, context, replica)
     }
 }
@@ -396,7 +398,7 @@ extension Node {
 /// The steps of atomic commands that the node runs for many keys at once.
 extension Node {
     /// Starts the next Paxos round of every key that is ready for one.
-    mutating func startRounds() {
+    func startRounds() {
         while let queue = atomicCommands.proposer.takeReady(replica.store) {
             let outer = context.enter(queue.span?.isOpen == true ? queue.span : nil)
             defer { context.enter(outer) }
@@ -405,29 +407,29 @@ extension Node {
         }
     }
 
-    mutating func startRound(of queue: CommandQueue) {
-        guard let read = atomicCommands.proposer.startRound(of: queue, &context, &replica) else {
+    func startRound(of queue: CommandQueue) {
+        guard let read = atomicCommands.proposer.startRound(of: queue, context, replica) else {
             return
         }
-        reads.read(read, &context, &replica)
+        reads.read(read, context, replica)
     }
 
     /// Continues the postponed work until the time slice is over.
-    mutating func resumePostponed() {
+    func resumePostponed() {
         while let (event, span) = context.takePostponed() {
             let outer = context.enter(span)
             defer { context.enter(outer) }
-            context.events.append(event)
+            context.emit(event)
             dispatchEvents()
         }
     }
 
     /// Starts the transactions that no longer wait for others on this node.
-    mutating func startQueuedTransactions() {
+    func startQueuedTransactions() {
         while let (id, request) = transactions.takeReady() {
             let outer = context.enter(request.flatMap { context.spans.span(of: $0) })
             defer { context.enter(outer) }
-            transactions.startQueued(id, &context, &replica)
+            transactions.startQueued(id, context, replica)
             dispatchEvents()
         }
     }
@@ -439,56 +441,56 @@ extension Node {
     /// Whether connections have the rights of the `default` user without logging in.
     package var allowsAnonymousClients: Bool { access.anonymousEntry(context) != nil }
 
-    package mutating func openCaller(_ origin: ConnectionOrigin, session: UInt64) -> Caller {
-        let caller = access.openCaller(origin, session: session, &context)
+    package func openCaller(_ origin: ConnectionOrigin, session: UInt64) -> Caller {
+        let caller = access.openCaller(origin, session: session, context)
         context.budget.setUser(caller.name, of: session)
         return caller
     }
 
-    package mutating func logIn(_ caller: inout Caller, _ credentials: Credentials, _ id: RequestID)
+    package func logIn(_ caller: inout Caller, _ credentials: Credentials, _ id: RequestID)
         -> LoginResult
     {
         defer { context.budget.setUser(caller.name, of: caller.session) }
-        return access.logIn(&caller, credentials, id, &context)
+        return access.logIn(&caller, credentials, id, context)
     }
 
-    package mutating func completeLogin(_ caller: inout Caller) -> Failure? {
+    package func completeLogin(_ caller: inout Caller) -> GrepvineFailure? {
         defer { context.budget.setUser(caller.name, of: caller.session) }
-        return access.completeLogin(&caller, &context)
+        return access.completeLogin(&caller, context)
     }
 
-    package mutating func revalidate(_ caller: inout Caller) -> Bool {
-        access.revalidate(&caller, &context)
+    package func revalidate(_ caller: inout Caller) -> Bool {
+        access.revalidate(&caller, context)
     }
 
-    package mutating func authorize(
+    package func authorize(
         _ caller: inout Caller, _ operation: @autoclosure () -> Operation,
         in scene: String = "toplevel", isRepeated: Bool = false
     ) -> AccessDenial? {
-        access.authorize(&caller, operation(), in: scene, isRepeated: isRepeated, &context)
+        access.authorize(&caller, operation(), in: scene, isRepeated: isRepeated, context)
     }
 
     /// Starts a request that the front end has authorised with `request.rule`, and audits it. The
     /// response is `.access` or a failure.
     ///
     /// - Parameter knownCommands: Tells whether a name is that of a command or subcommand.
-    package mutating func submit(
+    package func submit(
         _ request: AccessRequest, by caller: Caller, _ id: RequestID,
         knownCommands: (String) -> Bool
     ) {
         guard topology != nil else { return context.reply(.failure(notReadyFailure), to: id) }
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             let change = try access.begin(
                 request, by: caller, id, isCommand: { knownCommands($0) || Role.mentions($0) },
-                &context)
+                context)
             if let change { propose(change) }
         } catch {
             context.reply(.failure(error), to: id)
         }
     }
 
-    mutating func propose(_ pending: AccountChangeQueue.Pending) {
-        rebalancer.submit(.accounts(pending.change, id: pending.id), &context)
+    func propose(_ pending: AccountChangeQueue.Pending) {
+        rebalancer.submit(.accounts(pending.change, id: pending.id), context)
         stepRebalance()
         dispatchEvents()
     }
@@ -496,17 +498,17 @@ extension Node {
 
 /// Dispatch for `IngestQueue`, which documents the calls of the front ends.
 extension Node {
-    package mutating func nextKeyStem(tag: [UInt8]? = nil) -> [UInt8] {
+    package func nextKeyStem(tag: [UInt8]? = nil) -> [UInt8] {
         ingest.nextKeyStem(tag: tag, context)
     }
 
-    package mutating func admitIngestRequest() -> Failure? { ingest.admitRequest(&context) }
+    package func admitIngestRequest() -> GrepvineFailure? { ingest.admitRequest(context) }
 
-    package mutating func mustHoldIngest(size: Int, count: Int, reserved: Int, isStream: Bool)
-        throws(Failure) -> Bool
+    package func mustHoldIngest(size: Int, count: Int, reserved: Int, isStream: Bool)
+        throws(GrepvineFailure) -> Bool
     {
         try ingest.mustHold(
-            size: size, count: count, reserved: reserved, isStream: isStream, context, &replica)
+            size: size, count: count, reserved: reserved, isStream: isStream, context, replica)
     }
 
     /// When `advanceIngest` next has work. The periodic work notices deadlines.
@@ -523,9 +525,9 @@ extension Node {
     }
 
     /// Starts one slice of documents, and replies to the batches that are finished.
-    mutating func advanceIngest() {
+    func advanceIngest() {
         guard !ingest.batches.isEmpty else { return }
-        ingest.beginSlice(&context)
+        ingest.beginSlice(context)
         while let batch = ingest.current, ingest.hasDocument(in: batch), canStartDocument {
             let outer = context.enter(ingest.batches[batch].span)
             defer { context.enter(outer) }
@@ -537,10 +539,10 @@ extension Node {
             }
         }
         dispatchEvents()
-        ingest.endSlice(&context)
+        ingest.endSlice(context)
     }
 
-    private mutating func start(_ write: DocumentWrite, of batch: Int) {
+    private func start(_ write: DocumentWrite, of batch: Int) {
         let hash = write.key.withUnsafeBytes {
             replica.store.hash(of: $0, partition: Slot(of: $0.bytes).partition)
         }
@@ -548,10 +550,10 @@ extension Node {
             guard !write.contentType.isCollection else { return false }
             return writes.begin(
                 setting: key, hash, to: value, contentType: write.contentType,
-                expiry: write.expiry, level: write.level, write.id, &context)
+                expiry: write.expiry, level: write.level, write.id, context)
         }
         if hasBegun { return ingest.countStarted(1, of: batch) }
-        if ingest.deferOrStore(write, hash, of: batch, &context, &replica) { return }
+        if ingest.deferOrStore(write, hash, of: batch, context, replica) { return }
         ingest.countStarted(1, of: batch)
         handleRequest(write.request, write.id, deadline: nil)
         dispatchEvents()
@@ -562,37 +564,37 @@ extension Node {
 extension Node {
     /// Starts a request that the front end has authorised with `CommandRule.jobs`. The response is
     /// `.job` or a failure.
-    package mutating func submit(_ request: JobRequest, by caller: Caller, _ id: RequestID) {
+    package func submit(_ request: JobRequest, by caller: Caller, _ id: RequestID) {
         guard requireTopology(id) else { return }
         if let failure = jobs.overload() { return context.reply(.failure(failure), to: id) }
-        jobs.submit(request, by: caller, id, &context)
+        jobs.submit(request, by: caller, id, context)
         performJobActions()
         // Outside `handle`, nothing else starts the atomic commands that have been queued.
         if !isBatching { endBatch() }
     }
 
     /// Delivers the responses that have arrived, and starts the work that is due.
-    mutating func stepJobs() {
+    func stepJobs() {
         for case (let number, let response?) in context.replies.components.take(for: .job) {
-            jobs.receive(response, to: number, &context)
+            jobs.receive(response, to: number, context)
             performJobActions()
         }
-        while jobs.resumeDelayed(&context) { performJobActions() }
-        jobs.pollIfDue(&context)
+        while jobs.resumeDelayed(context) { performJobActions() }
+        jobs.pollIfDue(context)
         performJobActions()
         guard jobs.beginStep(access.table, context) else { return }
         while canAcceptRequests, jobs.issueCommand() { performJobActions() }
-        jobs.endStep(&context)
+        jobs.endStep(context)
         performJobActions()
     }
 
-    mutating func performJobActions() {
-        while let action = jobs.takeAction(&context) {
+    func performJobActions() {
+        while let action = jobs.takeAction(context) {
             switch action {
             case .request(let request, let id, let timeout):
                 handleRequest(request, id, deadline: timeout)
                 dispatchEvents()
-            case .closeGreps: greps.sessionClosed(RequestOrigin.job.session, &context)
+            case .closeGreps: greps.sessionClosed(RequestOrigin.job.session, context)
             }
         }
     }
@@ -614,47 +616,47 @@ extension Node {
 
     /// Runs the streams that have work. If work is left, the node wakes again immediately.
     @inline(never)
-    mutating func stepFeeds() {
+    func stepFeeds() {
         let outer = context.enter(nil)
         defer { context.enter(outer) }
         for _ in 0..<Self.maxFeedSteps {
             guard hasFeedWork else { return }
             passHitsToFeeds()
-            for action in feeds.step(&context, replica) { perform(action) }
+            for action in feeds.step(context, replica) { perform(action) }
             dispatchEvents()
             publishStoreChanges()
         }
     }
 
-    private mutating func passHitsToFeeds() {
+    private func passHitsToFeeds() {
         for case (let id, let response?) in context.replies.components.take(for: .feed) {
             if let stream = feeds.recipient(of: id), stream.search?.id == id {
-                stream.receiveHits(response, &context)
+                stream.receiveHits(response, context)
             } else if case .hits(let batch) = response {
-                greps.closeStream(batch.stream, &context)
+                greps.closeStream(batch.stream, context)
             }
         }
     }
 
-    private mutating func perform(_ action: FeedAction) {
+    private func perform(_ action: FeedAction) {
         switch action {
         case .read(let key, let version, let id):
-            guard feeds.beginRead(key, atLeast: version, id: id, &context) else { return }
+            guard feeds.beginRead(key, atLeast: version, id: id, context) else { return }
             reads.read(
                 key, level: .one, atLeast: version, purpose: .feed(id),
-                deadline: context.now.instant + context.timeouts.retry * 2, &context, &replica)
+                deadline: context.now.instant + context.timeouts.retry * 2, context, replica)
         case .grep(.grepNext(let stream), let id):
-            greps.next(stream, RequestID(.feed, number: id), &context, replica)
+            greps.next(stream, RequestID(.feed, number: id), context, replica)
         case .grep(.grep(let query), let id):
             greps.begin(
-                query, RequestID(.feed, number: id), deadline: FeedSearch.grepDeadline, &context,
+                query, RequestID(.feed, number: id), deadline: FeedSearch.grepDeadline, context,
                 replica)
         case .grep(let request, _): preconditionFailure("\(request) is not a grep")
         case .cancelGrep(let stream, let id):
             let waiting = greps.streams.first {
                 $0.value.pendingRequest == RequestID(.feed, number: id)
             }
-            if let stream = stream ?? waiting?.key { greps.closeStream(stream, &context) }
+            if let stream = stream ?? waiting?.key { greps.closeStream(stream, context) }
         }
     }
 }
@@ -665,13 +667,13 @@ extension Node {
     /// `handle` and `endBatch` do so; a front end that changes the store in another way must call
     /// this afterwards.
     @inline(__always)
-    package mutating func publishChanges() {
+    package func publishChanges() {
         publishStoreChanges()
         if hasFeedWork { stepFeeds() }
     }
 
     @inline(__always)
-    mutating func publishStoreChanges() {
+    func publishStoreChanges() {
         if hasUnpublishedChanges { publishPendingChanges() }
     }
 
@@ -681,25 +683,25 @@ extension Node {
     }
 
     @inline(never)
-    private mutating func publishPendingChanges() {
+    private func publishPendingChanges() {
         // A tracker and an owner on the same node exchange their messages as events.
         repeat {
             distributeChanges()
-            holders.send(&context, &replica)
+            holders.send(context, replica)
             dispatchEvents()
-            tracker.send(&context)
+            tracker.send(context)
             dispatchEvents()
         } while hasUnpublishedChanges
     }
 
     /// Passes the store's changes to keyspace notifications and to tracking (rule I1).
-    mutating func distributeChanges() {
+    func distributeChanges() {
         guard replica.store.keyChanges.hasBatch else { return }
         let batch = replica.keyChanges.take()
         context.metrics.tracking.droppedChanges += UInt64(batch.droppedCount)
-        pubSub.collect(batch, &context, replica)
+        pubSub.collect(batch, context, replica)
         if batch.hasFlush { tracker.invalidateAll() }
-        holders.apply(batch, &context, &replica)
+        holders.apply(batch, context, replica)
     }
 }
 
@@ -710,42 +712,42 @@ extension Node {
 
     /// Turns CLIENT TRACKING on for a Redis connection, or changes its options. The connection must
     /// then read the keys that it caches with `Request.trackedGet`; the response is `.entry`.
-    package mutating func startTracking(_ session: UInt64, _ options: TrackingOptions) {
-        tracker.open(session, options, &context)
+    package func startTracking(_ session: UInt64, _ options: TrackingOptions) {
+        tracker.open(session, options, context)
         dispatchEvents()
     }
 
-    package mutating func stopTracking(_ session: UInt64) {
-        tracker.close(session, &context)
+    package func stopTracking(_ session: UInt64) {
+        tracker.close(session, context)
         dispatchEvents()
     }
 
     /// Invalidates all keys of a connection, if it has any, because its permissions have changed.
-    package mutating func invalidateTrackedKeys(of session: UInt64) {
+    package func invalidateTrackedKeys(of session: UInt64) {
         tracker.invalidateAll(of: session)
         publishChanges()
     }
 
     /// Announces a tracking Redis connection's write of one key, before it is submitted.
-    package mutating func beginOwnWrite(of key: Key, by session: UInt64) {
+    package func beginOwnWrite(of key: GrepvineKey, by session: UInt64) {
         tracker.beginWrite(of: key, by: session, isOnlyWrite: false, now: context.now.instant)
     }
 
     /// Ends a write that `beginOwnWrite` has announced. Returns whether the connection must follow
     /// its reply with an invalidation of the key.
-    package mutating func finishOwnWrite(of key: Key, by session: UInt64, _ response: Response)
+    package func finishOwnWrite(of key: GrepvineKey, by session: UInt64, _ response: Response)
         -> Bool
     {
         defer { publishChanges() }
-        return tracker.finishOwnWrite(of: key, by: session, response, &context)
+        return tracker.finishOwnWrite(of: key, by: session, response, context)
     }
 
-    private mutating func startTrackedRead(
-        _ key: Key, _ id: RequestID, atLeast: Version, until end: Instant
+    private func startTrackedRead(
+        _ key: GrepvineKey, _ id: RequestID, atLeast: GrepvineVersion, until end: Instant
     ) {
         tracker.beginRead(of: key, id, now: context.now.instant)
         reads.read(
             key, level: .quorum, atLeast: atLeast, purpose: .trackedGet(id), deadline: end,
-            &context, &replica)
+            context, replica)
     }
 }

@@ -5,11 +5,11 @@ import GrepvineServices
 
 /// Status reports about this node and its view of the cluster.
 extension Node {
-    package func members() -> [MemberStatus] { context.memberStatuses(replica) }
+    package func members() -> [GrepvineMember] { context.memberStatuses(replica) }
 
-    mutating func handleRepairRequest(_ request: RepairRequest) -> Response {
+    func handleRepairRequest(_ request: RepairRequest) -> Response {
         guard context.topology != nil else { return .failure(notReadyFailure) }
-        if let failure = antiEntropy.start(request, &context) { return .failure(failure) }
+        if let failure = antiEntropy.start(request, context) { return .failure(failure) }
         return .repair(repairReport(of: request.partition))
     }
 
@@ -71,16 +71,16 @@ extension Node {
 
     /// Replies to `request` with the member's report or with a failure. Throws if no query can be
     /// made, which says nothing about the member's health.
-    package mutating func ask(
+    package func ask(
         _ member: NodeID, for kind: StatusQueries.Report, _ request: RequestID
     )
-        throws(Failure)
+        throws(GrepvineFailure)
     {
         guard member != id else { return context.reply(report(kind), to: request) }
-        try statusQueries.ask(member, for: kind, request, &context)
+        try statusQueries.ask(member, for: kind, request, context)
     }
 
-    mutating func report(_ report: StatusQueries.Report) -> Response {
+    func report(_ report: StatusQueries.Report) -> Response {
         switch report {
         case .health:
             var report = health

@@ -12,11 +12,11 @@ import GrepvineTransport
 ///
 /// Effects accumulate in `effects`, and frames in the peers' outboxes, until the runtime takes
 /// them.
-package struct Node: ~Copyable {
+package final class Node {
     /// State shared by the components: identity, clocks, peers, timers and pending output.
-    package var context: NodeContext
+    package let context: NodeContext
     /// The data that this node stores as an owner. Other modules change it only through `Node`.
-    package internal(set) var replica: LocalReplica
+    package let replica: LocalReplica
     package let started: Instant
 
     // The components. Each changes its own state, the context and the replica, and notifies the
@@ -160,58 +160,58 @@ package struct Node: ~Copyable {
         }
         persisted?.discardAfterLostRecords(
             in: state.topology, plantedBugs: configuration.plantedBugs)
-        if let persisted { replica.restore(persisted, &context) }
+        if let persisted { replica.restore(persisted, context) }
         start(with: state.topology)
         dispatchEvents()
     }
 
     /// Handles one event, leaving the resulting output in `effects` and the outboxes.
-    package mutating func handle(_ event: NodeEvent, at now: MonotonicAndWallTime) {
-        replica.advance(to: now, &context)
+    package func handle(_ event: NodeEvent, at now: MonotonicAndWallTime) {
+        replica.advance(to: now, context)
         switch event {
         case .request(let request, let id, let deadline):
             handleRequest(request, id, deadline: deadline)
         case .frame(let header, let body, let peer):
-            onFrame(header, body, from: peer)
+            handleFrame(header, body, from: peer)
         case .datagram(let bytes, let address):
-            guard gossipFilter.admits(bytes, from: address, &context) else { break }
+            guard gossipFilter.admits(bytes, from: address, context) else { break }
             stepGossip { $0.receive(bytes, from: address, now: $1, into: &$2) }
         case .decrypted(let decrypted, let address):
-            guard let datagram = gossipFilter.admit(decrypted, from: address, &context) else {
+            guard let datagram = gossipFilter.admit(decrypted, from: address, context) else {
                 break
             }
             stepGossip {
                 $0.receive(datagram, size: decrypted.size, from: address, now: $1, into: &$2)
             }
         case .decryptionFailed(let datagram, let address):
-            gossipFilter.onDecryptionFailure(datagram, from: address, &context)
-        case .keyring(let event): keyring.onKeyring(event, &context)
+            gossipFilter.handleDecryptionFailure(datagram, from: address, context)
+        case .keyring(let event): keyring.handleKeyring(event, context)
         case .linkUp(let peer, let version): linkUp(peer, protocolVersion: version)
         case .linkDown(let peer): linkDown(peer)
-        case .searched(let report): greps.onSearched(report, &context, &replica)
-        case .matched(let reports): journalService.record(reports, &context, replica)
-        case .indexed(let report): indexer.onIndexed(report, &context, &replica)
+        case .searched(let report): greps.handleSearched(report, context, replica)
+        case .matched(let reports): journalService.record(reports, context, replica)
+        case .indexed(let report): indexer.handleIndexed(report, context, replica)
         case .executed(let execution, let id):
-            transactions.finishLongRun(execution, of: id, &context, &replica)
-        case .compressed(let result): replica.compress(after: result, &context)
+            transactions.finishLongRun(execution, of: id, context, replica)
+        case .compressed(let result): replica.compress(after: result, context)
         case .credentials(let result):
-            if let change = access.handle(result, &context) { propose(change) }
+            if let change = access.handle(result, context) { propose(change) }
         case .sessionClosed(let session):
             access.sessionClosed(session)
             context.spans.sessionClosed(session)
-            greps.sessionClosed(session, &context)
-            feeds.sessionClosed(session, &context)
+            greps.sessionClosed(session, context)
+            feeds.sessionClosed(session, context)
             context.replies.releaseChunkedReads(of: session)
             ingest.sessionClosed(session)
             keyspaceQueries.sessionClosed(session)
-            blocked.sessionClosed(session, &tracker, &context)
-            transactions.sessionClosed(session, &context, &replica)
-            pubSub.sessionClosed(session, &context)
-            tracker.sessionClosed(session, &context)
+            blocked.sessionClosed(session, &tracker, context)
+            transactions.sessionClosed(session, context, replica)
+            pubSub.sessionClosed(session, context)
+            tracker.sessionClosed(session, context)
             context.releaseMemory(of: session)
         case .resolved(let name, let addresses):
             stepGossip { $0.resolved(name, to: addresses, now: $1, into: &$2) }
-        case .seedsDiagnosed(let diagnoses): formation.onSeedsDiagnosed(diagnoses, &context)
+        case .seedsDiagnosed(let diagnoses): formation.handleSeedsDiagnosed(diagnoses, context)
         case .dataPlane(let isHealthy):
             stepGossip { membership, now, _ in membership.update(isHealthy: isHealthy, now: now) }
         case .leaving: stepGossip { $0.leave(now: $1, into: &$2) }
@@ -223,23 +223,23 @@ package struct Node: ~Copyable {
             startReady()
             publishChanges()
         }
-        replica.sendEvictionNotices(&context)
+        replica.sendEvictionNotices(context)
     }
 
     /// Ends a batch of requests and starts the atomic commands that were held back.
-    package mutating func endBatch() {
+    package func endBatch() {
         let hasBatched =
             isBatching || atomicCommands.proposer.hasReady || context.replies.order.hasReady
             || transactions.hasReady
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
-        if replica.store.mayHaveCompressionJob { replica.compress(after: nil, &context) }
+        if replica.store.mayHaveCompressionJob { replica.compress(after: nil, context) }
     }
 
     /// Starts the atomic commands and requests that were held back for batching or for an earlier
     /// request on their key.
-    private mutating func startReady() {
+    private func startReady() {
         let outer = context.enter(nil)
         defer { context.enter(outer) }
         // Finishing one request can unblock others, which may also finish immediately.
@@ -248,7 +248,7 @@ package struct Node: ~Copyable {
             if transactions.hasReady { startQueuedTransactions() }
             if atomicCommands.proposer.hasReady { startRounds() }
             if replica.store.hasChangedCollections {
-                orphanChunks.checkChangedCollections(&context, &replica)
+                orphanChunks.checkChangedCollections(context, replica)
                 dispatchEvents()
             }
             if context.replies.order.hasReady { startQueuedRequests() }
@@ -262,7 +262,7 @@ package struct Node: ~Copyable {
     ///
     /// - Parameter start: Index of the first event to deliver. Earlier events belong to an
     ///   enclosing call.
-    mutating func dispatchEvents(from start: Int = 0) {
+    func dispatchEvents(from start: Int = 0) {
         guard start < context.events.count else { return }
         var next = start
         while next < context.events.count {
@@ -275,59 +275,59 @@ package struct Node: ~Copyable {
         context.events.removeLast(context.events.count - start)
     }
 
-    private mutating func dispatch(_ event: ComponentEvent) {
+    private func dispatch(_ event: ComponentEvent) {
         switch event {
         case .partitionDirty(let partition, let owner):
-            antiEntropy.markDirty(partition, at: owner, &context)
+            antiEntropy.markDirty(partition, at: owner, context)
         case .writeMissed(let write, let owners):
-            handoff.storeHint(of: write, for: owners, &context)
+            handoff.storeHint(of: write, for: owners, context)
         case .writesMissed(let records, let owner):
-            records.withUnsafeBytes { handoff.storeHints($0, for: owner, &context) }
+            records.withUnsafeBytes { handoff.storeHints($0, for: owner, context) }
         case .peerUnresponsive(let owner):
             stepGossip { $0.reportUnreachable(owner, now: $1, into: &$2) }
         case .peerDeleted(let peer): stopWaiting(for: peer)
         case .transfersAdvanced: rebalancer.scheduleWake(context)
         case .topologyDecided(let topology): adopt(topology)
         case .accountChangeDecided(let id, let response):
-            access.changes.handleDecision(on: id, response, reports: rebalancer.reports, &context)
-        case .topologyVerified: recovery.resume(&context, replica)
+            access.changes.handleDecision(on: id, response, reports: rebalancer.reports, context)
+        case .topologyVerified: recovery.resume(context, replica)
         case .dataLost:
-            recovery.resume(&context, replica)
-            formation.updateMetadata(&context, replica)
+            recovery.resume(context, replica)
+            formation.updateMetadata(context, replica)
         case .leaseChanged:
             if !configuration.plantedBugs.contains(.renewedLease) { forgetRecords() }
         case .partitionReset(let partition):
             recovery.cancelPulls(PartitionSet([partition]))
-            recovery.resume(&context, replica)
+            recovery.resume(context, replica)
         case .journalBypassed(let partition): journalService.raiseFloor(of: partition, context)
         case .flushPersisted(let number, let peer):
-            flushes.acknowledge(number, for: peer, &context, &replica)
+            flushes.acknowledge(number, for: peer, context, replica)
         case .metadataChanged:
-            formation.updateMetadata(&context, replica)
-            reporter.broadcastIfChanged(&context, replica)
+            formation.updateMetadata(context, replica)
+            reporter.broadcastIfChanged(context, replica)
         case .message(let message, let envelope):
-            IncomingMessage(message, envelope).deliver(to: &self)
-        case .grepMemoryGranted(let stream): greps.requestBatches(stream, &context)
-        case .searchSendFailed(let search): greps.fail(search: search, &context, replica)
-        case .read(let request): reads.read(request, &context, &replica)
+            IncomingMessage(message, envelope).deliver(to: self)
+        case .grepMemoryGranted(let stream): greps.requestBatches(stream, context)
+        case .searchSendFailed(let search): greps.fail(search: search, context, replica)
+        case .read(let request): reads.read(request, context, replica)
         case .localCopyConfirmed(let queue):
-            atomicCommands.proposer.confirmLocalCopy(of: queue, &context, &replica)
+            atomicCommands.proposer.confirmLocalCopy(of: queue, context, replica)
         case .roundDue(let queue): startRound(of: queue)
-        case .stepDue(let id): transactions.takeNextStep(id, &context, &replica)
+        case .stepDue(let id): transactions.takeNextStep(id, context, replica)
         case .roundAccepted(let queue):
-            atomicCommands.proposer.finishAcceptedRound(of: queue, &context, &replica)
-        case .accept(let request): writes.write(request, &context, &replica)
-        case .write(let write): writes.write(write, &context, &replica)
+            atomicCommands.proposer.finishAcceptedRound(of: queue, context, replica)
+        case .accept(let request): writes.write(request, context, replica)
+        case .write(let write): writes.write(write, context, replica)
         case .mutate(let mutation, let client):
-            writes.write(mutation, for: client, &context, &replica)
+            writes.write(mutation, for: client, context, replica)
         case .execute(let queued, let key):
-            atomicCommands.execute(queued, on: key, &context, &replica)
+            atomicCommands.execute(queued, on: key, context, replica)
         case .commandFinished(let requester, let response): deliver(response, to: requester)
         case .feedMemoryGranted(let id): _ = feeds.recipient(of: id)
         case .trackedWritesBegan(let keys, let session):
             tracker.beginOwnWrites(of: keys, by: session, now: context.now.instant)
         case .trackedTransactionFinished(let transaction):
-            tracker.finish(transaction, &context, &replica)
+            tracker.finish(transaction, context, replica)
         // A single node takes no locks, so it must not pause between a read and its write.
         case .readFinished(_, .transaction, _) where !context.isSoleOwner && context.slice.isOver:
             context.postpone(event)
@@ -336,79 +336,79 @@ package struct Node: ~Copyable {
         case .writeFinished(let purpose, let partition, let outcome):
             deliver(outcome, in: partition, for: purpose)
         case .rewritten(let version, let original):
-            jobs.announce(RewriteTable.Rewrite(version: version, original: original), &context)
+            jobs.announce(RewriteTable.Rewrite(version: version, original: original), context)
         case .attempt where context.slice.isOver: context.postpone(event)
         case .attempt(let transaction, let id):
-            transactions.run(transaction, id, &context, &replica)
+            transactions.run(transaction, id, context, replica)
         case .attemptFinished(let id, let response):
-            blocked.finishAttempt(id, response, &tracker, &context)
+            blocked.finishAttempt(id, response, &tracker, context)
         case .publish(let payload, let channel):
-            pubSub.publish(payload, to: channel, nil, &context)
-        case .publicationsDue: pubSub.resume(&context)
+            pubSub.publish(payload, to: channel, nil, context)
+        case .publicationsDue: pubSub.resume(context)
         case .pollSubscribers(let query, let id):
-            pubSub.pollSubscribers(query, for: .transaction(id), &context)
+            pubSub.pollSubscribers(query, for: .transaction(id), context)
         case .subscribersPolled(let query, let counts, let id):
-            transactions.handleSubscriberCounts(counts, query, for: id, &context, &replica)
+            transactions.handleSubscriberCounts(counts, query, for: id, context, replica)
         }
     }
 }
 
 // Delivers the outcomes of reads, writes and atomic commands to the components that requested them.
 extension Node {
-    private mutating func deliver(
-        _ outcome: ReadCoordinator.Outcome, of key: Key, for purpose: PendingRead.Purpose
+    private func deliver(
+        _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, for purpose: PendingRead.Purpose
     ) {
         switch purpose {
         case .atomic(let rewrites):
             atomicCommands.proposer.handleRead(
-                outcome, of: key, rewrites: rewrites, &context, &replica)
+                outcome, of: key, rewrites: rewrites, context, replica)
         case .chunk(let collection, let name):
             atomicCommands.proposer.handleChunkRead(
-                name, of: collection, outcome, &context, &replica)
+                name, of: collection, outcome, context, replica)
         case .transaction(let id, _, _):
-            replica.countRead(of: key, outcome, &context)
-            transactions.run(id, reading: key, outcome, &context, &replica)
+            replica.countRead(of: key, outcome, context)
+            transactions.run(id, reading: key, outcome, context, replica)
         case .commitPart(let id):
-            promiseResolver.handleCommitPart(outcome, of: id, &context, &replica)
+            promiseResolver.handleCommitPart(outcome, of: id, context, replica)
         case .deltaBase(let id, let owner):
             promiseResolver.handleDeltaBase(
-                outcome, of: key, from: owner, for: id, &context, &replica)
+                outcome, of: key, from: owner, for: id, context, replica)
         case .zone(.reply(let response, let id)): context.reply(response, to: id)
-        case .zone(.transaction(let id)): transactions.finishWrite(of: id, &context, &replica)
-        case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, &context, &replica)
+        case .zone(.transaction(let id)): transactions.finishWrite(of: id, context, replica)
+        case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, context, replica)
         case .trackedGet(let id):
-            replica.countRead(of: key, outcome, &context)
-            tracker.finishTrackedRead(key, id, outcome, &context, &replica)
-        case .feed(let id): feeds.finishRead(id, outcome, &context)
+            replica.countRead(of: key, outcome, context)
+            tracker.finishTrackedRead(key, id, outcome, context, replica)
+        case .feed(let id): feeds.finishRead(id, outcome, context)
         case .get, .watch, .delete: break
         }
     }
 
-    private mutating func deliver(
+    private func deliver(
         _ outcome: WriteCoordinator.Outcome, in partition: Partition,
         for purpose: PendingWrite.Purpose
     ) {
         switch purpose {
         case .atomic(let queue):
-            atomicCommands.proposer.handleWrite(outcome, of: queue, &context, &replica)
+            atomicCommands.proposer.handleWrite(outcome, of: queue, context, replica)
         case .chunk(let chunk, let ballot):
-            atomicCommands.proposer.handleChunkWrite(ballot, of: chunk, outcome, &context, &replica)
-        case .transaction(let id, _): transactions.run(id, writing: outcome, &context, &replica)
+            atomicCommands.proposer.handleChunkWrite(ballot, of: chunk, outcome, context, replica)
+        case .transaction(let id, _): transactions.run(id, writing: outcome, context, replica)
         case .transactionRecovery(let id):
-            promiseResolver.handleRecoveryWrite(outcome, of: id, &context, &replica)
+            promiseResolver.handleRecoveryWrite(outcome, of: id, context, replica)
         case .readRepair(let repair):
-            reads.handleRepairOutcome(repair, partition, with: outcome, &context, &replica)
+            reads.handleRepairOutcome(repair, partition, with: outcome, context, replica)
         case .client, .cleanup: break
         }
     }
 
-    private mutating func deliver(_ response: Response, to requester: QueuedCommand.Requester) {
+    private func deliver(_ response: Response, to requester: QueuedCommand.Requester) {
         switch requester {
-        case .fence(let id): atomicCommands.handleFence(response, of: id, &context, &replica)
+        case .fence(let id): atomicCommands.handleFence(response, of: id, context, replica)
         case .transactionRecovery(let id):
-            promiseResolver.handleCommitRecord(response, of: id, &context, &replica)
+            promiseResolver.handleCommitRecord(response, of: id, context, replica)
         case .orphanCheck(let key):
-            orphanChunks.deleteOrphanChunks(key, holding: response, &context, replica)
+            orphanChunks.deleteOrphanChunks(key, holding: response, context, replica)
         case .client, .clients, .peer, .write, .systemRecord, .lease, .none: break
         }
     }
@@ -430,7 +430,7 @@ extension Node {
         return min(next, min(nextMaintenance, replica.maintenance.nextSliceAt))
     }
 
-    mutating func wake() {
+    func wake() {
         if nextMaintenance != .start, nextMaintenance <= context.now.instant {
             let now = context.now.instant
             context.gossip.recordSchedulingDelay(now - nextMaintenance, now: now)
@@ -438,29 +438,29 @@ extension Node {
         if context.gossip.nextWake <= context.now.instant {
             stepGossip { $0.wake(now: $1, into: &$2) }
         }
-        writes.wake(&context)
-        reads.wake(&context, &replica)
+        writes.wake(context)
+        reads.wake(context, replica)
         dispatchEvents()
         for deadline in context.timers.takeDue(at: context.now.instant) {
             dispatch(deadline)
             dispatchEvents()
         }
         resumePostponed()
-        atomicCommands.wake(&context, &replica)
-        blocked.wake(&tracker, &context)
+        atomicCommands.wake(context, replica)
+        blocked.wake(&tracker, context)
         dispatchEvents()
         advanceIngest()
-        reads.hedgeIfDue(&context, &replica)
-        clockSync.wake(&context, &replica)
+        reads.hedgeIfDue(context, replica)
+        clockSync.wake(context, replica)
         dispatchEvents()
-        recovery.wake(&context, &replica)
+        recovery.wake(context, replica)
         if rebalancer.nextWake <= context.now.instant { stepRebalance() }
         if jobs.nextWake(context) <= context.now.instant { stepJobs() }
         if journalService.nextWake(now: context.now.instant) <= context.now.instant {
-            journalService.wake(&context, replica)
+            journalService.wake(context, replica)
             dispatchEvents()
         }
-        if antiEntropy.nextWake <= context.now.instant { antiEntropy.wake(&context, replica) }
+        if antiEntropy.nextWake <= context.now.instant { antiEntropy.wake(context, replica) }
         if replica.maintenance.nextSliceAt <= context.now.instant {
             replica.continueMaintenance(context)
         }
@@ -469,88 +469,88 @@ extension Node {
     }
 
     /// The periodic work.
-    private mutating func tick() {
+    private func tick() {
         nextMaintenance = context.now.instant + .milliseconds(100)
         replica.beginMaintenance(context)
         context.reportReads()
-        replica.requestRoom(&context)
-        replica.compress(after: nil, &context)
-        replica.persistProgress(&context)
-        reporter.tick(&context, replica)
-        indexer.tick(&context, &replica)
-        memoryMonitor.tick(&context, replica)
+        replica.requestRoom(context)
+        replica.compress(after: nil, context)
+        replica.persistProgress(context)
+        reporter.tick(context, replica)
+        indexer.tick(context, replica)
+        memoryMonitor.tick(context, replica)
         readWindow.tick(context.metrics.reads, at: context.now.instant)
         tickRebalancing()
         clockSync.detectSilentPeers(
             hasRequests: context.isServingClients || atomicCommands.hasForwarded,
-            &context)
-        atomicCommands.abandonSilentProposers(&context, &replica)
-        access.tick(&context)
+            context)
+        atomicCommands.abandonSilentProposers(context, replica)
+        access.tick(context)
         context.tickSpans()
         context.hotKeys.tick(at: context.now.instant)
         jobs.tick(context, replica)
-        jobs.stepCompaction(&antiEntropy, handoff, &context, &replica)
+        jobs.stepCompaction(&antiEntropy, handoff, context, replica)
         performJobActions()
-        handoff.tick(&context, replica)
+        handoff.tick(context, replica)
         dispatchEvents()
         replica.checkIsolation(context)
         for (index, peer) in context.peers.all.map(\.id).enumerated() {
             let (hint, awaits) = (handoff.targets[peer]?.oldest, antiEntropy.awaitsRepair(of: peer))
             context.updateLag(ofPeer: index, oldestHint: hint, awaitsRepair: awaits)
         }
-        antiEntropy.reportLaggingOwners(&context)
-        antiEntropy.catchUp(&context, &replica)
+        antiEntropy.reportLaggingOwners(context)
+        antiEntropy.catchUp(context, replica)
         writes.releaseSpareCapacity()
         reads.releaseSpareCapacity()
         atomicCommands.proposer.releaseSpareCapacity()
         context.replies.order.releaseSpareCapacity()
         context.replies.sizes.forget()
         for read in replica.takeOverdueReads(context) { answer(read) }
-        promiseResolver.tick(atomicCommands.proposer, &context, &replica)
-        orphanChunks.tick(&context, &replica)
+        promiseResolver.tick(atomicCommands.proposer, context, replica)
+        orphanChunks.tick(context, replica)
         replica.replyCache.expire(now: context.now.instant)
-        transactions.tick(&context)
-        blocked.tick(&tracker, &context, replica)
-        journalService.tick(&context, &replica)
-        feeds.tick(&context)
+        transactions.tick(context)
+        blocked.tick(&tracker, context, replica)
+        journalService.tick(context, replica)
+        feeds.tick(context)
         distributeChanges()
-        holders.tick(context, &replica)
-        tracker.tick(&context)
-        pubSub.tick(&context, &replica)
+        holders.tick(context, replica)
+        tracker.tick(context)
+        pubSub.tick(context, replica)
         dispatchEvents()
-        antiEntropy.expireExchanges(&context, replica)
-        tombstoneGC.handleRoundTimeouts(&context, &replica)
-        if tombstoneGC.isPollDue(&context, replica) {
-            tombstoneGC.startPoll(from: watermark, &context, &replica)
+        antiEntropy.expireExchanges(context, replica)
+        tombstoneGC.handleRoundTimeouts(context, replica)
+        if tombstoneGC.isPollDue(context, replica) {
+            tombstoneGC.startPoll(from: watermark, context, replica)
         }
         if context.configuration.plantedBugs.contains(.ageBasedPurge) {
-            tombstoneGC.purgeByAge(&context, &replica)
+            tombstoneGC.purgeByAge(context, replica)
         }
-        antiEntropy.scrub(&context, &replica)
+        antiEntropy.scrub(context, replica)
     }
 
-    private mutating func dispatch(_ deadline: TimerEvent) {
+    private func dispatch(_ deadline: TimerEvent) {
         switch deadline {
-        case .write(let id): writes.handleTimer(id, &context, &replica)
-        case .read(let id): reads.handleTimer(id, &context, &replica)
-        case .writeRetry(let id): writes.handleResendTimer(id, &context, &replica)
+        case .write(let id): writes.handleTimer(id, context, replica)
+        case .read(let id): reads.handleTimer(id, context, replica)
+        case .writeRetry(let id): writes.handleResendTimer(id, context, replica)
         case .atomicCommandRetry(let key): atomicCommands.proposer.endBackoff(key)
-        case .intentReleases: transactions.continueReleases(&context, &replica)
-        case .transactionRetry(let id): transactions.resumeTransaction(id, &context, &replica)
-        case .pubSub(let number): pubSub.finish(number, &context)
-        case .flush(let number): flushes.handleTimeout(number, &context, &replica)
-        case .pull(let id): recovery.handlePullTimeout(id, &context, &replica)
-        case .fetch(let name): antiEntropy.resumeFetch(name, &context, replica)
-        case .grepStream(let id): greps.onStreamTimer(id, &context, replica)
-        case .deferredSearch(let search): greps.resumeDeferredSearch(search, &context, replica)
-        case .localSearch(let id): greps.onSearchTimer(id, &context)
-        case .keyspaceQuery(let id): keyspaceQueries.onTimeout(id, &context, replica)
-        case .statusQuery(let id): statusQueries.onTimeout(id, &context)
-        case .keyring(let id): keyring.onTimeout(id, &context)
-        case .formation: onFormationTimer()
+        case .intentReleases: transactions.continueReleases(context, replica)
+        case .transactionRetry(let id): transactions.resumeTransaction(id, context, replica)
+        case .pubSub(let number): pubSub.finish(number, context)
+        case .flush(let number): flushes.handleTimeout(number, context, replica)
+        case .pull(let id): recovery.handlePullTimeout(id, context, replica)
+        case .fetch(let name): antiEntropy.resumeFetch(name, context, replica)
+        case .grepStream(let id): greps.handleStreamTimer(id, context, replica)
+        case .deferredSearch(let search): greps.resumeDeferredSearch(search, context, replica)
+        case .localSearch(let id): greps.handleSearchTimer(id, context)
+        case .keyspaceQuery(let id): keyspaceQueries.handleTimeout(id, context, replica)
+        case .statusQuery(let id): statusQueries.handleTimeout(id, context)
+        case .keyring(let id): keyring.handleTimeout(id, context)
+        case .formation: handleFormationTimer()
         case .recovery:
-            register.tick(&context)
-            if context.topologyVerifiedAt != nil { recovery.resume(&context, replica) }
+            register.tick(context)
+            if context.topologyVerifiedAt != nil { recovery.resume(context, replica) }
         }
     }
 }
@@ -558,7 +558,7 @@ extension Node {
 /// Frames from peers.
 extension Node {
     /// Handles a frame from a peer. A malformed or unknown frame is counted and dropped.
-    mutating func onFrame(
+    func handleFrame(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, from peer: NodeID
     ) {
         context.metrics.frames += 1
@@ -574,7 +574,7 @@ extension Node {
         // still processed.
         _ = context.clock.observe(HybridTimestamp(rawValue: header.clock), at: context.now.wall)
         if let epoch = context.topology?.epoch, header.epoch > epoch {
-            formation.pullTopology(from: peer, &context)
+            formation.pullTopology(from: peer, context)
         }
         let deadline =
             header.deadline == 0 ? nil : context.now.instant + .milliseconds(Int(header.deadline))
@@ -582,23 +582,23 @@ extension Node {
         let isValid =
             header.trace.span != 0 || context.spans.hasCalls
             ? receiveTraced(kind, body, envelope)
-            : IncomingMessage(kind, body, envelope).deliver(to: &self)
+            : IncomingMessage(kind, body, envelope).deliver(to: self)
         if !isValid { context.metrics.invalidFrames += 1 }
     }
 
     /// Handles a frame within the span to which it belongs, if any: a new server span for a traced
     /// request, and the span of the caller for a reply. Returns false if the body is malformed.
     @inline(never)
-    private mutating func receiveTraced(
+    private func receiveTraced(
         _ kind: PeerMessageKind, _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope
     ) -> Bool {
         context.spans.now = context.now.instant
         let server = context.beginServerSpan(kind, envelope)
         guard let span = server ?? context.caller(ofReply: kind, body, envelope) else {
-            return IncomingMessage(kind, body, envelope).deliver(to: &self)
+            return IncomingMessage(kind, body, envelope).deliver(to: self)
         }
         let outer = context.enter(span)
-        let isValid = IncomingMessage(kind, body, envelope).deliver(to: &self)
+        let isValid = IncomingMessage(kind, body, envelope).deliver(to: self)
         dispatchEvents()
         context.enter(outer)
         if let server, !server.isKept { server.end(isValid ? nil : .badRequest) }
@@ -608,68 +608,68 @@ extension Node {
 
 /// Handling of established and broken peer connections.
 extension Node {
-    mutating func linkUp(_ peer: NodeID, protocolVersion version: UInt16) {
+    func linkUp(_ peer: NodeID, protocolVersion version: UInt16) {
         guard context.linkUp(peer, protocolVersion: version) else { return }
-        journalService.linkUp(peer, &context)
-        reporter.linkUp(peer, &context, replica)
-        rebalancer.linkUp(peer, &context)
-        clockSync.linkUp(peer, &context)
-        keyring.linkUp(peer, &context)
-        pubSub.sendStatus(to: peer, &context)
-        jobs.linkUp(peer, &context)
+        journalService.linkUp(peer, context)
+        reporter.linkUp(peer, context, replica)
+        rebalancer.linkUp(peer, context)
+        clockSync.linkUp(peer, context)
+        keyring.linkUp(peer, context)
+        pubSub.sendStatus(to: peer, context)
+        jobs.linkUp(peer, context)
         context.gossip.linkChanged(to: peer, isUp: true, now: context.now.instant)
-        formation.linkUp(peer, &context)
+        formation.linkUp(peer, context)
         guard context.topology != nil else { return }
-        recovery.resume(&context, replica)
+        recovery.resume(context, replica)
         replica.partitions.compareSoon()
-        antiEntropy.linkUp(peer, &context)
-        handoff.linkUp(peer, &context)
+        antiEntropy.linkUp(peer, context)
+        handoff.linkUp(peer, context)
     }
 
     /// Restarts anti-entropy and hinted handoff for a peer that was considered dead and is alive
     /// again on the same connection. It was paused or partitioned, and has missed writes just as
     /// after a disconnect.
-    private mutating func peerReturned(_ peer: NodeID) {
+    private func peerReturned(_ peer: NodeID) {
         if let index = context.peers.position(of: peer) {
             context.peers.all[index].health = PeerHealth()
         }
         guard context.topology != nil else { return }
         replica.partitions.compareSoon()
         antiEntropy.linkDown(peer)
-        antiEntropy.linkUp(peer, &context)
-        handoff.linkUp(peer, &context)
+        antiEntropy.linkUp(peer, context)
+        handoff.linkUp(peer, context)
     }
 
     /// Marks a peer as disconnected and immediately fails or reroutes everything that is waiting
     /// for it.
-    mutating func linkDown(_ peer: NodeID) {
+    func linkDown(_ peer: NodeID) {
         guard context.linkDown(peer) else { return }
         stepGossip { $0.reportUnreachable(peer, now: $1, into: &$2) }
         stopWaiting(for: peer)
     }
 
     /// Fails or reroutes everything that is waiting for a peer.
-    mutating func stopWaiting(for peer: NodeID) {
+    func stopWaiting(for peer: NodeID) {
         formation.linkDown(peer)
         recovery.linkDown(peer)
         rebalancer.linkDown(peer)
         antiEntropy.linkDown(peer)
         handoff.linkDown(peer)
-        writes.fallBackAll(&context)
-        reads.fallBackAll(&context, &replica)
-        reads.linkDown(peer, &context, &replica)
-        writes.linkDown(peer, &context, &replica)
+        writes.fallBackAll(context)
+        reads.fallBackAll(context, replica)
+        reads.linkDown(peer, context, replica)
+        writes.linkDown(peer, context, replica)
         promiseResolver.linkDown(peer)
-        atomicCommands.linkDown(peer, &context, &replica)
-        flushes.linkDown(peer, &context, &replica)
-        greps.linkDown(peer, &context, replica)
-        keyspaceQueries.linkDown(peer, &context, replica)
-        journalService.linkDown(peer, &context)
+        atomicCommands.linkDown(peer, context, replica)
+        flushes.linkDown(peer, context, replica)
+        greps.linkDown(peer, context, replica)
+        keyspaceQueries.linkDown(peer, context, replica)
+        journalService.linkDown(peer, context)
         feeds.linkDown(peer)
-        keyring.linkDown(peer, &context)
-        statusQueries.linkDown(peer, &context)
-        pubSub.linkDown(peer, &context)
-        recovery.startPulls(&context, replica)
+        keyring.linkDown(peer, context)
+        statusQueries.linkDown(peer, context)
+        pubSub.linkDown(peer, context)
+        recovery.startPulls(context, replica)
         context.spans.linkDown(peer)
     }
 }
@@ -677,7 +677,7 @@ extension Node {
 /// Connects the membership protocol to the rest of the node.
 extension Node {
     /// Runs one step of the membership state machine and applies its effects.
-    mutating func stepGossip(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
+    func stepGossip(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
         var effects: [GossipEffect] = []
         context.gossip.maxBootEpoch = context.maxBootEpoch
         step(&context.gossip, context.now.instant, &effects)
@@ -685,21 +685,21 @@ extension Node {
         for effect in effects {
             switch effect {
             case .send(let bytes, let address):
-                context.effects.append(.datagram(bytes, to: address))
+                context.perform(.datagram(bytes, to: address))
             case .changed(let event):
                 changed = true
                 context.handleMemberEvent(event)
-            case .rejected(let rejection): gossipFilter.log(rejection, &context)
+            case .rejected(let rejection): gossipFilter.log(rejection, context)
             case .bootEpochBehind(let known):
                 guard known >= context.bootEpoch else { break }
                 context.raiseBootEpoch(above: known)
                 guard context.topology != nil else { break }
-                register.forgetVotes(&context)
-                recovery.start(&context, &replica)
+                register.forgetVotes(context)
+                recovery.start(context, replica)
             case .stream(let bytes, let peer):
                 _ = context.send(.membership, context.nextID(), bytes, to: peer)
-            case .broadcast(let broadcast): onBroadcast(broadcast)
-            case .resolve(let name): context.effects.append(.resolve(name))
+            case .broadcast(let broadcast): handleBroadcast(broadcast)
+            case .resolve(let name): context.perform(.resolve(name))
             case .displaced(let address): context.haltAsDuplicate(of: address)
             }
         }
@@ -707,18 +707,18 @@ extension Node {
     }
 
     /// Handles a member's latest broadcast of one kind (rule S5). Unknown kinds are ignored.
-    private mutating func onBroadcast(_ broadcast: GossipBroadcast) {
+    private func handleBroadcast(_ broadcast: GossipBroadcast) {
         guard broadcast.kind == .topology,
             let announcement = TopologyAnnouncement(broadcast.payload)
         else {
             return
         }
-        formation.onTopologyAnnouncement(announcement, from: broadcast.origin.id, &context)
+        formation.handleTopologyAnnouncement(announcement, from: broadcast.origin.id, context)
     }
 
     /// Updates the peers, cluster formation and topology after a member's liveness or metadata has
     /// changed.
-    private mutating func membersChanged() {
+    private func membersChanged() {
         let unreachable = context.peers.all.filter { $0.isConnected && !$0.isReachable }.map(\.id)
         context.updatePeers()
         for peer in unreachable where context.isReachable(peer) { peerReturned(peer) }
@@ -730,12 +730,12 @@ extension Node {
 extension Node {
     /// Starts the node. It adopts the stored topology if there is one, forms a single-node cluster
     /// if it has no seeds, and otherwise looks for other nodes.
-    mutating func start(with stored: Topology?) {
+    func start(with stored: Topology?) {
         guard !configuration.staysOut else {
             return context.log(.warning, "staying-out", ["hint": .text(notReadyFailure.message)])
         }
-        formation.updateMetadata(&context, replica)
-        if let topology = stored ?? formation.formAlone(&context) { adopt(topology) }
+        formation.updateMetadata(context, replica)
+        if let topology = stored ?? formation.formAlone(context) { adopt(topology) }
         if context.topology == nil {
             // A node that has left a cluster starts as a new one.
             (context.votes, context.topologyVerifiedAt) = (nil, nil)
@@ -746,122 +746,126 @@ extension Node {
     }
 
     /// Adopts `new` if it is a newer topology of this node's cluster.
-    mutating func adopt(_ new: Topology) {
-        guard !configuration.staysOut, formation.accepts(new, &context) else { return }
+    func adopt(_ new: Topology) {
+        guard !configuration.staysOut, formation.accepts(new, context) else { return }
         let old = context.topology
         let changed = old.map(new.partitionsChanged) ?? PartitionSet()
         // The masters of the old topology publish the events that were stored under it.
         distributeChanges()
         keyspaceQueries.recordMasters(of: changed, context, replica)
-        writes.fallBack(in: changed, &context)
+        writes.fallBack(in: changed, context)
         for peer in context.peers.all { peer.outbox.closeFrame() }
-        register.adopt(new, &context)
-        formation.adopt(new, &context, &replica)
+        register.adopt(new, context)
+        formation.adopt(new, context, replica)
         // Peers get the topology before any request that was routed by it (rule M1).
         let message = TopologyMessage(new).encoded()
         for peer in context.peers.all where peer.isConnected {
             _ = context.send(.topology, context.nextID(), message, to: peer.id)
             // A comparison in every epoch of a plan would keep any from finishing.
-            if old == nil || new.plan == nil { antiEntropy.linkUp(peer.id, &context) }
+            if old == nil || new.plan == nil { antiEntropy.linkUp(peer.id, context) }
         }
         journalService.adopt(after: old, context, replica)
-        let emptied = replica.applyResets(of: new, after: old, &context)
+        let emptied = replica.applyResets(of: new, after: old, context)
         for partition in emptied { journalService.raiseFloor(of: partition, context) }
         if !emptied.isEmpty { tracker.invalidateAll() }
-        context.applySettings(of: new, after: old, &replica)
-        replica.partitions.lease.adopt(new, after: old, &context)
+        context.applySettings(of: new, after: old, replica)
+        replica.partitions.lease.adopt(new, after: old, context)
         if !replica.partitions.lease.isHeld { clockSync.pollSoon() }
-        recovery.adopt(new, after: old, changed: changed, &context, &replica)
-        rebalancer.adopt(new, after: old, &context)
+        recovery.adopt(new, after: old, changed: changed, context, replica)
+        rebalancer.adopt(new, after: old, context)
         reroute(changed)
-        pubSub.publishKeyEvents(&context, replica)
-        access.adopt(new, after: old, &context)
-        formation.updateMetadata(&context, replica)
-        reporter.broadcastIfChanged(&context, replica)
-        context.events.append(.transfersAdvanced)
+        pubSub.publishKeyEvents(context, replica)
+        access.adopt(new, after: old, context)
+        formation.updateMetadata(context, replica)
+        reporter.broadcastIfChanged(context, replica)
+        context.emit(.transfersAdvanced)
     }
 
     /// Continues the work in flight on partitions whose owners have changed.
-    private mutating func reroute(_ changed: PartitionSet) {
-        tombstoneGC.reroute(changed, &context)
-        antiEntropy.reroute(changed, &context)
-        handoff.reroute(changed, &context)
-        writes.reroute(changed, &context, &replica)
-        reads.reroute(changed, &context, &replica)
-        atomicCommands.reroute(changed, &context, &replica)
-        greps.reroute(&context, replica)
-        keyspaceQueries.reroute(&context, replica)
-        flushes.reroute(&context, &replica)
+    private func reroute(_ changed: PartitionSet) {
+        tombstoneGC.reroute(changed, context)
+        antiEntropy.reroute(changed, context)
+        handoff.reroute(changed, context)
+        writes.reroute(changed, context, replica)
+        reads.reroute(changed, context, replica)
+        atomicCommands.reroute(changed, context, replica)
+        greps.reroute(context, replica)
+        keyspaceQueries.reroute(context, replica)
+        flushes.reroute(context, replica)
         tracker.reroute(changed)
     }
 
     /// Forms a cluster if possible, and requests the topology from members that have a newer one.
-    mutating func seekTopology() {
-        if let formed = formation.formIfReady(&context, replica) { adopt(formed) }
-        formation.pullNewerTopology(&context)
+    func seekTopology() {
+        if let formed = formation.formIfReady(context, replica) { adopt(formed) }
+        formation.pullNewerTopology(context)
     }
 
     /// Retries cluster formation every retry interval until the node has a topology.
-    private mutating func onFormationTimer() {
+    private func handleFormationTimer() {
         guard context.topology == nil else { return }
         seekTopology()
-        if let state = formation.replacementState(&context) { return restart(as: state) }
-        formation.logStatusIfDue(&context)
+        if let state = formation.replacementState(context) {
+            return context.perform(.restart(as: state))
+        }
+        formation.logStatusIfDue(context)
         context.timers.add(.formation, due: context.now.instant + context.timeouts.retry)
     }
 
-    /// Forgets all data and the cluster, and joins the cluster of the nodes at `addresses`. The
-    /// runtime must have closed all connections.
-    package mutating func rejoin(through addresses: [Address]) {
-        let abandoned = splitBrain.problem == nil ? nil : topology?.clusterID
+    /// Returns the successor of this node, which has no data and joins the cluster of the nodes at
+    /// `addresses`. The runtime must have closed all connections.
+    package func rejoining(through addresses: [GrepvineAddress]) -> Node {
         let seeds = configuration.seeds
         let added = addresses.prefix(3).filter { !seeds.contains($0) }
         context.configuration.seeds += added
         // If that cluster disappears, a node without seeds of its own continues alone.
         if seeds.isEmpty { context.configuration.expectedNodes = 1 }
         (access, tracker) = (AccessControl(), KeyTracker())
-        restart(as: PersistedNodeState(id: id, bootEpoch: context.bootEpoch + 1))
-        (context.configuration.seeds, formation.temporarySeeds) = (seeds, added)
-        if let abandoned {
-            formation.abandonedCluster = (abandoned, context.now.instant + .seconds(30))
+        let next = restarting(as: PersistedNodeState(id: id, bootEpoch: context.bootEpoch + 1))
+        (next.context.configuration.seeds, next.formation.temporarySeeds) = (seeds, added)
+        if splitBrain.problem != nil, let abandoned = topology?.clusterID {
+            next.formation.abandonedCluster = (abandoned, context.now.instant + .seconds(30))
         }
+        return next
     }
 
-    /// Restarts the node with an empty store, as another boot or another member.
-    private mutating func restart(as state: PersistedNodeState) {
+    /// Returns the successor of this node: another boot or another member, with an empty store. It
+    /// takes over the pending effects and the clients, and this node must not be used again.
+    package func restarting(as state: PersistedNodeState) -> Node {
         // Announce that the old identity leaves, and close the connections made under it.
         stepGossip { $0.leave(now: $1, into: &$2) }
-        context.effects.append(.peers([]))
-        for peer in context.peers.all { pubSub.linkDown(peer.id, &context) }
+        context.perform(.peers([]))
+        for peer in context.peers.all { pubSub.linkDown(peer.id, context) }
         var configuration = configuration
         configuration.keyring = keyring.ring
-        let previous = (context.effects, context.metrics, gossipFilter, context.slice.clock)
-        let (retired, clients) = (replica.retire(), (access, tracker, pubSub))
-        self = Node(
+        let retired = replica.retire()
+        let next = Node(
             configuration: configuration, state: state, seed: formation.generator.next(),
             now: context.now, segmentLog: replica.store.segmentLog)
-        replica.inheritFiles(retired)
-        (access, tracker, pubSub) = clients
-        context.effects = previous.0 + context.effects
-        (context.metrics, gossipFilter, context.slice.clock) = (previous.1, previous.2, previous.3)
-        pubSub.resume(&context)
+        next.replica.inheritFiles(retired)
+        (next.access, next.tracker, next.pubSub) = (access, tracker, pubSub)
+        next.context.effects = context.effects + next.context.effects
+        (next.context.metrics, next.gossipFilter) = (context.metrics, gossipFilter)
+        next.context.slice.clock = context.slice.clock
+        next.pubSub.resume(next.context)
+        return next
     }
 }
 
 /// Connects the rebalancer to the topology register and the transfers.
 extension Node {
     /// Requests a change of the topology. The reply is the topology that starts it, or a failure.
-    package mutating func submit(_ change: TopologyChange, _ request: RequestID) {
+    package func submit(_ change: TopologyChange, _ request: RequestID) {
         guard context.topology != nil else {
             return context.reply(.failure(notReadyFailure), to: request)
         }
-        rebalancer.submit(.topology(change, request), &context)
+        rebalancer.submit(.topology(change, request), context)
         stepRebalance()
         dispatchEvents()
     }
 
     /// Tells the members that this node is shutting down. It is not ready from now on.
-    package mutating func announceStop() {
+    package func announceStop() {
         rebalancer.isStopping = true
         stepRebalance()
         dispatchEvents()
@@ -887,24 +891,24 @@ extension Node {
     }
 
     /// Gives up the records, and the hints and cached keys that stem from them (rule M7).
-    private mutating func forgetRecords() {
-        recovery.startForLease(&context, &replica)
+    private func forgetRecords() {
+        recovery.startForLease(context, replica)
         handoff = HintedHandoff(seed: context.nextID())
         for partition in Partition.all { journalService.raiseFloor(of: partition, context) }
         tracker.invalidateAll()
     }
 
     /// Periodic work for moves and for changes of the topology.
-    private mutating func tickRebalancing() {
-        rebalancer.measureLoad(lastServed: antiEntropy.lastServed, &context)
+    private func tickRebalancing() {
+        rebalancer.measureLoad(lastServed: antiEntropy.lastServed, context)
         context.isRebalancingUnderLoad =
             topology?.plan != nil && recovery.moves.pacer.isUnderLoad(context)
-        register.tick(&context)
-        rebalancer.tick(&context)
-        replica.partitions.lease.update(&context)
-        splitBrain.tick(&context)
-        formation.updateViewOfSeeds(&context)
-        recovery.tickMoves(&context, &replica)
+        register.tick(context)
+        rebalancer.tick(context)
+        replica.partitions.lease.update(context)
+        splitBrain.tick(context)
+        formation.updateViewOfSeeds(context)
+        recovery.tickMoves(context, replica)
         dispatchEvents()
         stepRebalance()
         dispatchEvents()
@@ -914,19 +918,19 @@ extension Node {
             return
         }
         let rejoins = rebalancer.hasInheritedLeave && !replica.isPersistent
-        context.effects.append(rejoins ? .rejoin(through: members.map(\.address)) : .shutDown)
+        context.perform(rejoins ? .rejoin(through: members.map(\.address)) : .shutDown)
     }
 
     /// Reports this node's progress, and proposes the next topology if there is one.
-    mutating func stepRebalance() {
+    func stepRebalance() {
         var flags = recovery.reportFlags(replica)
         if formation.wantsToJoin(context) { flags.insert(.wantsToJoin) }
         if isStopping { flags.insert(.isStopping) }
-        rebalancer.wake(reporting: RebalanceReport(flags, context, replica), &context)
-        defer { access.changes.confirm(by: rebalancer.reports, &context) }
-        guard register.isIdle(context), let next = rebalancer.nextTopology(&context) else { return }
+        rebalancer.wake(reporting: RebalanceReport(flags, context, replica), context)
+        defer { access.changes.confirm(by: rebalancer.reports, context) }
+        guard register.isIdle(context), let next = rebalancer.nextTopology(context) else { return }
         guard next.epoch != context.epoch + 1 else {
-            return register.propose(next, awaitsLeases: rebalancer.awaitsLeases, &context)
+            return register.propose(next, awaitsLeases: rebalancer.awaitsLeases, context)
         }
         context.log(.warning, "council-bypassed", ["epoch": .count(Int(clamping: next.epoch))])
         adopt(next)

@@ -34,7 +34,7 @@ package struct ConnectionBudget {
     /// Returns whether the connection may read more input, and otherwise makes it wait.
     @inline(__always)
     package mutating func reserveInput(
-        _ memory: SessionMemory, _ input: borrowing IOBuffer, _ context: inout NodeContext
+        _ memory: SessionMemory, _ input: borrowing IOBuffer, _ context: NodeContext
     ) -> Bool {
         let needed = input.capacity(reserving: Connection.readSize) + memory.requests
         // A MULTI block or an HTTP body grows with the next read, so reserve a margin.

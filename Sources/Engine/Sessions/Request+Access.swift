@@ -64,9 +64,10 @@ extension Request {
         case .topologyChange(.abort): "abort the rebalance"
         case .topologyChange(.set(let name, let value)): "config set \(name) \(value)"
         case .job: nil
-        case .topologyChange(.rule(let prefix, nil)): "rule delete \(Key(prefix))"
+        case .topologyChange(.rule(let prefix, nil)): "rule delete \(GrepvineKey(prefix))"
         case .topologyChange(.rule(let prefix, let rule?)):
-            "rule set \(Key(prefix)) " + rule.encoded.split(separator: "\n").joined(separator: " ")
+            "rule set \(GrepvineKey(prefix)) "
+                + rule.encoded.split(separator: "\n").joined(separator: " ")
         case .keyring(.change): "change the gossip keyring"
         case .repair(let request): request.startsRepair ? "start a repair" : nil
         case .chaos(.set): "inject faults"
@@ -97,7 +98,7 @@ extension SubscriptionRequest {
 extension AtomicCommand {
     /// Returns the operation of a command that the Swift client or the command line sends, and nil
     /// for any other: a script or a transaction could reach further keys.
-    fileprivate func operation(on key: Key) -> Operation? {
+    fileprivate func operation(on key: GrepvineKey) -> Operation? {
         if isCollectionRead { return Operation(.get, key, .read) }
         if let definition, definition.traits.contains(.clientRequest) {
             return Operation(definition.access.rule, key, definition.isWrite ? .readWrite : .read)
@@ -126,7 +127,7 @@ extension Operation {
     /// Reading a node's statistics, which count the keys of all users.
     package static let statistics = Operation(.info, onAllKeys: .read)
 
-    fileprivate init(_ rule: CommandRule, _ key: Key, _ access: KeyAccess) {
+    fileprivate init(_ rule: CommandRule, _ key: GrepvineKey, _ access: KeyAccess) {
         self.init(rule, keys: [(key.bytes, access)])
     }
 

@@ -7,7 +7,7 @@ package import GrepvineServices
 package struct ResumableLogin {
     private enum State {
         case idle, pending
-        case answered(Failure?)
+        case answered(GrepvineFailure?)
     }
 
     private var state = State.idle
@@ -18,7 +18,7 @@ package struct ResumableLogin {
     package var isAnswered: Bool { if case .answered = state { true } else { false } }
 
     package mutating func logIn(
-        _ caller: inout Caller, _ credentials: Credentials, _ id: RequestID, node: inout Node
+        _ caller: inout Caller, _ credentials: Credentials, _ id: RequestID, node: Node
     ) -> LoginResult {
         guard case .answered(let failure) = state else {
             let result = node.logIn(&caller, credentials, id)

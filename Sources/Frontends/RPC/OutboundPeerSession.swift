@@ -20,17 +20,17 @@ package struct OutboundPeerSession {
     package init(peer: NodeID) { self.peer = peer }
 
     /// Writes the hello frame. Call this once the connection is established.
-    package func sendHello(node: borrowing Node, output: inout IOBuffer) {
+    package func sendHello(node: Node, output: inout IOBuffer) {
         let header = FrameHeader(
             kind: FrameKind.hello.rawValue, requestID: 1, epoch: node.context.topology?.epoch ?? 0)
         output.appendFrame(header, body: node.context.hello().encoded())
     }
 
-    package mutating func receive(_ input: inout IOBuffer, node: inout Node) {
+    package mutating func receive(_ input: inout IOBuffer, node: Node) {
         guard state == .handshake else { return input.removeAll() }
         guard case .frame(let header, let body, let length) = decodeFrame(in: input) else { return }
         switch FrameKind(rawValue: header.kind) {
-        case .welcome: handleWelcome(body, node: &node)
+        case .welcome: handleWelcome(body, node: node)
         case .rejected:
             if let refused = try? HandshakeRejection(decoding: body) {
                 node.context.handshakeRejected(by: peer, refused.failure)
@@ -49,7 +49,7 @@ package struct OutboundPeerSession {
 
     /// Completes the handshake if the remote node has the expected ID, and closes the connection
     /// otherwise.
-    private mutating func handleWelcome(_ body: UnsafeRawBufferPointer, node: inout Node) {
+    private mutating func handleWelcome(_ body: UnsafeRawBufferPointer, node: Node) {
         guard let welcome = try? HandshakeWelcome(decoding: body), welcome.node == peer else {
             state = .closing
             return

@@ -19,7 +19,7 @@ struct RPCAuthorization {
 
     /// Authenticates the sender of a hello. A refusal says nothing about the cluster.
     mutating func authenticate(
-        _ hello: HandshakeHello, from origin: ConnectionOrigin, node: inout Node
+        _ hello: HandshakeHello, from origin: ConnectionOrigin, node: Node
     )
         -> LoginResult
     {
@@ -31,12 +31,12 @@ struct RPCAuthorization {
             node.context.warn(
                 "member-not-authenticated",
                 ["address": .text(origin.address), "reason": .text(reason)])
-            return .refused(Failure(.unauthenticated, reason))
+            return .refused(GrepvineFailure(.unauthenticated, reason))
         }
         caller = node.openCaller(origin, session: caller.session)
         if let credentials = hello.credentials {
             let id = RequestID(session: caller.session, number: 0)
-            return login.logIn(&caller, credentials, id, node: &node)
+            return login.logIn(&caller, credentials, id, node: node)
         }
         return caller.isAuthenticated
             ? .accepted
@@ -46,8 +46,9 @@ struct RPCAuthorization {
     /// Checks a request and limits a grep to the caller's keys. Returns the reason for a refusal.
     ///
     /// - Parameter clock: The timestamp in the request's frame.
-    mutating func authorize(_ request: inout Request, clock: UInt64, node: inout Node) -> Failure? {
-        if !caller.isUnrestricted, let failure = refusal(of: request, clock: clock, node: &node) {
+    mutating func authorize(_ request: inout Request, clock: UInt64, node: Node) -> GrepvineFailure?
+    {
+        if !caller.isUnrestricted, let failure = refusal(of: request, clock: clock, node: node) {
             return failure
         }
         if case .grep(var query) = request {
@@ -73,12 +74,13 @@ struct RPCAuthorization {
     }
 
     /// Returns whether `authorize` would allow a get of the key, and has no rate limit to count.
-    func mayGet(_ key: Key) -> Bool {
+    func mayGet(_ key: GrepvineKey) -> Bool {
         caller.isUnrestricted
             || key.bytes.withUnsafeBytes { caller.fastPath.gettable.contains($0.bytes) }
     }
 
-    private mutating func refusal(of request: Request, clock: UInt64, node: inout Node) -> Failure?
+    private mutating func refusal(of request: Request, clock: UInt64, node: Node)
+        -> GrepvineFailure?
     {
         // These name a stream that the connection was allowed to open.
         if case .subscription(.next) = request { return nil }
@@ -88,7 +90,7 @@ struct RPCAuthorization {
             let operations = request.operations
                 ?? (caller.permissions.isUnrestricted ? [Operation(other)] : nil)
         else {
-            node.access.record(.command(other.name), of: caller, in: "toplevel", &node.context)
+            node.access.record(.command(other.name), of: caller, in: "toplevel", node.context)
             return AccessDenial.command(other.name).failure(user: caller.name)
         }
         var (timestamp, isRepeated) = (HybridTimestamp(rawValue: clock), false)
@@ -105,7 +107,7 @@ struct RPCAuthorization {
             }
         }
         if case .grep(let query) = request, query.options.searchesAllOwners, !canListAll(query) {
-            return Failure(
+            return GrepvineFailure(
                 .permissionDenied,
                 "user \(caller.name) may not read all of the selected keys, so a complete listing"
                     + " is impossible; to select its own keys, use --prefix")
@@ -113,12 +115,12 @@ struct RPCAuthorization {
         if let prefix = request.searchedPrefix,
             caller.permissions.scope(for: .grep)?.excludes(prefix: prefix) == true
         {
-            return Failure(
+            return GrepvineFailure(
                 .permissionDenied,
-                "user \(caller.name) may not read any key with the prefix '\(Key(prefix))'")
+                "user \(caller.name) may not read any key with the prefix '\(GrepvineKey(prefix))'")
         }
         guard !node.context.trusts(timestamp) else { return nil }
-        return Failure(
+        return GrepvineFailure(
             .badRequest,
             "the client's clock is more than \(NodeContext.clientClockTolerance) ahead of this"
                 + " node's; nothing was written")
@@ -143,7 +145,7 @@ struct RPCAuthorization {
     }
 
     /// Applies a change of the users and tokens. Returns false if the connection must close.
-    mutating func revalidate(node: inout Node) -> Bool {
+    mutating func revalidate(node: Node) -> Bool {
         let scope = caller.permissions.scope(for: .grep)
         let selectors = caller.permissions.selectors
         guard node.revalidate(&caller) else { return false }
@@ -193,26 +195,26 @@ extension RPCAuthorization {
 
     /// Checks each key of a replica read or write, and appends the refusals to `output`.
     mutating func screen(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
         output: inout IOBuffer
     ) -> Verdict {
         switch FrameKind(rawValue: header.kind) {
         case .read:
             guard let (_, key) = ReadMessage.decode(body) else { return .invalid }
-            return allowsRead(of: key, header.requestID, &node, &output) ? .allowed : .filtered([])
+            return allowsRead(of: key, header.requestID, node, &output) ? .allowed : .filtered([])
         case .write:
             // Conditions, ballots and exemptions from the memory limit are for coordinating nodes.
             guard let (message, bytes) = WriteMessage.decode(body), message.expected == nil,
                 message.ballot == nil, message.admission == .ordinary,
                 let record = RecordView.validated(bytes, checkingCRC: false)
             else { return .invalid }
-            return allowsWrite(of: record, header.requestID, &node, &output)
+            return allowsWrite(of: record, header.requestID, node, &output)
                 ? .allowed : .filtered([])
         case .readBatch, .versionBatch:
             return Self.filter(body) { rest in
                 var reader = BatchFrameReader(rest)
                 guard let (id, key) = reader.nextKey() else { return nil }
-                return (10 + key.count, allowsRead(of: key, id, &node, &output))
+                return (10 + key.count, allowsRead(of: key, id, node, &output))
             }
         case .writeBatch:
             return Self.filter(body) { rest in
@@ -221,12 +223,12 @@ extension RPCAuthorization {
                     let record = RecordView.validated(
                         UnsafeRawBufferPointer(rebasing: rest[8...]), checkingCRC: false)
                 else { return nil }
-                return (8 + record.size, allowsWrite(of: record, id, &node, &output))
+                return (8 + record.size, allowsWrite(of: record, id, node, &output))
             }
         case .missedWrite:
             guard let key = MissedWriteMessage(decoding: body)?.key.bytes else { return .invalid }
             let operation = Operation(.set, keys: [(key, .write)])
-            return Key.isValid(key) && node.authorize(&caller, operation) == nil
+            return GrepvineKey.isValid(key) && node.authorize(&caller, operation) == nil
                 ? .allowed : .filtered([])
         default: return .invalid
         }
@@ -255,7 +257,7 @@ extension RPCAuthorization {
     }
 
     private mutating func allowsRead(
-        of key: UnsafeRawBufferPointer, _ id: UInt64, _ node: inout Node, _ output: inout IOBuffer
+        of key: UnsafeRawBufferPointer, _ id: UInt64, _ node: Node, _ output: inout IOBuffer
     ) -> Bool {
         if caller.fastPath.allowsGet(key.bytes)
             || node.authorize(&caller, Operation(.get, keys: [(Array(key), .read)])) == nil
@@ -267,7 +269,7 @@ extension RPCAuthorization {
     }
 
     private mutating func allowsWrite(
-        of record: RecordView, _ id: UInt64, _ node: inout Node, _ output: inout IOBuffer
+        of record: RecordView, _ id: UInt64, _ node: Node, _ output: inout IOBuffer
     ) -> Bool {
         // A client sends neither tombstones nor the odd origins that mark Paxos ballots.
         let isAllowed =
@@ -281,7 +283,7 @@ extension RPCAuthorization {
         return false
     }
 
-    private static func header(_ kind: FrameKind, _ id: UInt64, _ node: borrowing Node)
+    private static func header(_ kind: FrameKind, _ id: UInt64, _ node: Node)
         -> FrameHeader
     {
         FrameHeader(

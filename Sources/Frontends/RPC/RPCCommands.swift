@@ -11,7 +11,7 @@ struct RPCCommands {
     private var specs: [RESPCommandSpec] = []
 
     /// Throws `badRequest` unless each command is valid and needs no state of a connection.
-    init(_ commands: [[[UInt8]]], isTransaction: Bool, _ node: borrowing Node) throws(Failure) {
+    init(_ commands: [[[UInt8]]], isTransaction: Bool, _ node: Node) throws(GrepvineFailure) {
         (self.commands, self.isTransaction) = (commands, isTransaction)
         guard isTransaction || commands.count == 1 else { throw Self.invalid("expected a command") }
         for command in commands {
@@ -32,8 +32,8 @@ struct RPCCommands {
         }
     }
 
-    private static func invalid(_ cause: String) -> Failure {
-        Failure(.badRequest, cause: cause, outcome: .notApplied)
+    private static func invalid(_ cause: String) -> GrepvineFailure {
+        GrepvineFailure(.badRequest, cause: cause, outcome: .notApplied)
     }
 
     /// A blocked command could take an element after its caller has been cancelled, because the
@@ -47,8 +47,8 @@ struct RPCCommands {
     }
 
     /// Starts the commands, which the caller may run. The response is `.atomic` or a failure.
-    func start(_ id: RequestID, by caller: Caller, deadline: Duration?, node: inout Node) {
-        let plan = ExecPlan(commands, node: &node)
+    func start(_ id: RequestID, by caller: Caller, deadline: Duration?, node: Node) {
+        let plan = ExecPlan(commands, node: node)
         if let script = plan.steps.first(where: { $0.position == nil }) {
             let hasEngine = node.context.scriptEngine != nil
             let text =
@@ -61,13 +61,13 @@ struct RPCCommands {
             let (command, definition) = (plan.dataCommands[0], specs[0].definition)
             if definition.isAtomic(arguments: command.count) {
                 let atomic = AtomicCommand([definition.nameBytes] + command[2...])
-                let request = Request.atomic(Key(command[1]), atomic)
+                let request = Request.atomic(GrepvineKey(command[1]), atomic)
                 return node.handle(.request(request, id, deadline: deadline), at: node.now)
             }
             if definition === CommandDefinition.publish,
                 command[1].count <= TransactionContext.maxChannelLength
             {
-                return node.pubSub.publish(command[2], to: command[1], id, &node.context)
+                return node.pubSub.publish(command[2], to: command[1], id, node.context)
             }
             transaction = Transaction(.command(command))
             if definition.isScript, let count = Int64(decimal: command[2]).map({ Int($0) }) {

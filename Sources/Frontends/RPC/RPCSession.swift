@@ -82,11 +82,13 @@ package struct RPCSession {
     package private(set) var isAuthenticated = false
 
     /// Returns whether a get of the key certainly passes the checks of this connection.
-    package func mayGet(_ key: Key) -> Bool { state == .client && authorization.mayGet(key) }
+    package func mayGet(_ key: GrepvineKey) -> Bool {
+        state == .client && authorization.mayGet(key)
+    }
 
     /// Applies a change of the users and tokens. Returns false if the connection must close.
-    package mutating func revalidate(node: inout Node) -> Bool {
-        guard !authorization.revalidate(node: &node) else { return true }
+    package mutating func revalidate(node: Node) -> Bool {
+        guard !authorization.revalidate(node: node) else { return true }
         state = .closing
         return false
     }
@@ -104,7 +106,7 @@ package struct RPCSession {
     /// - Parameter canDefer: Whether frames may stay in `input` until their cold values are loaded
     ///   from disk.
     package mutating func receive(
-        _ input: inout IOBuffer, node: inout Node, output: inout IOBuffer, canDefer: Bool = true
+        _ input: inout IOBuffer, node: Node, output: inout IOBuffer, canDefer: Bool = true
     ) {
         // Direct writes reach the store without `Node.handle`.
         defer { node.publishChanges() }
@@ -131,7 +133,7 @@ package struct RPCSession {
                 {
                     return
                 }
-                handleFrame(header, body, node: &node, output: &output)
+                handleFrame(header, body, node: node, output: &output)
                 // A frame that was not handled completely stays in the input and is decoded again.
                 if !isThrottled, repliedItems == 0, directRead != .waiting,
                     !authorization.login.isPending
@@ -146,7 +148,7 @@ package struct RPCSession {
     /// Scans the upcoming read frames for cold values, so that the disk can load them in one batch.
     /// Returns true if the session must wait for them.
     private mutating func startColdValueWait(
-        _ input: UnsafeMutableRawBufferPointer, _ node: borrowing Node
+        _ input: UnsafeMutableRawBufferPointer, _ node: Node
     ) -> Bool {
         checkedFrames -= 1
         guard checkedFrames < 0 else { return false }
@@ -186,7 +188,7 @@ package struct RPCSession {
     private static let maxLookahead = 64
 
     private mutating func handleFrame(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
         output: inout IOBuffer
     ) {
         guard !header.flags.contains(.compressed) else {
@@ -196,18 +198,18 @@ package struct RPCSession {
                 state = .closing
                 return
             }
-            return handleCompressedFrame(header, body, node: &node, output: &output)
+            return handleCompressedFrame(header, body, node: node, output: &output)
         }
         switch (state, FrameKind(rawValue: header.kind)) {
-        case (.handshake, .hello): handleHello(header, body, node: &node, output: &output)
-        case (.client, .request): handleRequest(header, body, node: &node, output: &output)
+        case (.handshake, .hello): handleHello(header, body, node: node, output: &output)
+        case (.client, .request): handleRequest(header, body, node: node, output: &output)
         case (.client, .ping): node.context.appendPong(to: &output)
         case (.client, .write), (.client, .read), (.client, .writeBatch), (.client, .versionBatch),
             (.client, .readBatch), (.client, .missedWrite):
             if authorization.caller.isUnrestricted, allowedItems == nil {
-                handleReplicaRequest(header, body, node: &node, output: &output)
+                handleReplicaRequest(header, body, node: node, output: &output)
             } else {
-                screenReplicaRequest(header, body, node: &node, output: &output)
+                screenReplicaRequest(header, body, node: node, output: &output)
             }
         case (.peer(let peer), _):
             guard isCurrentBoot(peer, node) else {
@@ -224,12 +226,12 @@ package struct RPCSession {
 
     /// Serves the items of a frame that a restricted client may send.
     private mutating func screenReplicaRequest(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
         output: inout IOBuffer
     ) {
         // A frame that has paused was screened when it began.
         if repliedItems == 0, directRead == nil {
-            switch authorization.screen(header, body, node: &node, output: &output) {
+            switch authorization.screen(header, body, node: node, output: &output) {
             case .allowed: break
             case .filtered([]): return
             case .filtered(let items): allowedItems = items
@@ -242,14 +244,14 @@ package struct RPCSession {
         var header = header
         if !node.context.trusts(HybridTimestamp(rawValue: header.clock)) { header.clock = 0 }
         guard let items = allowedItems else {
-            return handleReplicaRequest(header, body, node: &node, output: &output)
+            return handleReplicaRequest(header, body, node: node, output: &output)
         }
-        items.withUnsafeBytes { handleReplicaRequest(header, $0, node: &node, output: &output) }
+        items.withUnsafeBytes { handleReplicaRequest(header, $0, node: node, output: &output) }
         if repliedItems == 0, directRead == nil { allowedItems = nil }
     }
 
     private mutating func handleReplicaRequest(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
         output: inout IOBuffer
     ) {
         guard header.kind != FrameKind.missedWrite.rawValue else {
@@ -260,7 +262,7 @@ package struct RPCSession {
         }
         let before = node.context.metrics.requests
         defer { answered.add(direct: header, node.context.metrics.requests - before, at: readTime) }
-        let isTraced = repliedItems == 0 && isSampled(header, node: &node)
+        let isTraced = repliedItems == 0 && isSampled(header, node: node)
         let span = isTraced ? node.context.beginReplicaSpan(header, session: id) : nil
         defer { span?.end(state == .closing ? .badRequest : nil) }
         switch node.serveDirectClient(
@@ -288,14 +290,14 @@ package struct RPCSession {
     /// Returns false if the peer has restarted since the handshake. Late frames from its previous
     /// boot must be dropped, because they could invalidate what this replica has already reported
     /// to the recovering peer (rule R5).
-    private mutating func isCurrentBoot(_ peer: NodeID, _ node: borrowing Node) -> Bool {
+    private mutating func isCurrentBoot(_ peer: NodeID, _ node: Node) -> Bool {
         guard peerBoot.seen != node.context.peers.bootsSeen else { return true }
         peerBoot.seen = node.context.peers.bootsSeen
         return node.context.peers.isCurrentBoot(peerBoot.bootEpoch, of: peer)
     }
 
     private mutating func handleCompressedFrame(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
         output: inout IOBuffer
     ) {
         let decompressor = self.decompressor ?? BodyDecompressor()
@@ -309,7 +311,7 @@ package struct RPCSession {
             header.flags.remove(.compressed)
             // `decompressed` points into the decompressor's buffer.
             withExtendedLifetime(decompressor) {
-                handleFrame(header, decompressed, node: &node, output: &output)
+                handleFrame(header, decompressed, node: node, output: &output)
             }
         } catch {
             node.context.record(invalidFrame: error.description, from: address)
@@ -318,7 +320,7 @@ package struct RPCSession {
     }
 
     private mutating func handleHello(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
         output: inout IOBuffer
     ) {
         guard let hello = try? HandshakeHello(decoding: body) else {
@@ -326,7 +328,7 @@ package struct RPCSession {
             state = .closing
             return
         }
-        switch authorization.authenticate(hello, from: origin, node: &node) {
+        switch authorization.authenticate(hello, from: origin, node: node) {
         case .accepted: break
         case .pending: return
         case .refused(let failure):
@@ -355,7 +357,7 @@ package struct RPCSession {
     }
 
     private mutating func handleRequest(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: Node,
         output: inout IOBuffer
     ) {
         let id = RequestID(session: self.id, number: header.requestID)
@@ -370,19 +372,20 @@ package struct RPCSession {
         hasTurn = false
         pendingRequests += 1
         guard var request else {
-            let failure = Failure(.badRequest, "cannot decode the request; nothing was executed")
+            let failure = GrepvineFailure(
+                .badRequest, "cannot decode the request; nothing was executed")
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
         }
         timers.start(RPCOperation(request), header.requestID, at: readTime)
         let outer = node.context.enter(
-            isSampled(header, node: &node) ? beginSpan(of: request, header, node: &node) : nil)
+            isSampled(header, node: node) ? beginSpan(of: request, header, node: node) : nil)
         defer { node.context.enter(outer) }
         var commands: RPCCommands?
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             if case .commands(let list, let isTransaction) = request {
                 commands = try RPCCommands(list, isTransaction: isTransaction, node)
             }
-            if let failure = authorization.authorize(&request, clock: header.clock, node: &node) {
+            if let failure = authorization.authorize(&request, clock: header.clock, node: node) {
                 throw failure
             }
         } catch {
@@ -399,7 +402,7 @@ package struct RPCSession {
         // Advance the clock past the client's. If this write is a retry, a replica may hold the
         // first attempt, and the retry needs a higher timestamp.
         guard node.context.observe(header.clock) || !request.isWrite else {
-            let failure = Failure(
+            let failure = GrepvineFailure(
                 .badRequest,
                 "the client's clock is more than \(VersionClock.tolerance) ahead of this node's; "
                     + "nothing was written")
@@ -409,7 +412,7 @@ package struct RPCSession {
         guard let commands else {
             return node.handle(.request(request, id, deadline: deadline), at: node.now)
         }
-        commands.start(id, by: authorization.caller, deadline: deadline, node: &node)
+        commands.start(id, by: authorization.caller, deadline: deadline, node: node)
     }
 
     private mutating func trackValueSize(_ size: Int, for number: UInt64) {
@@ -419,7 +422,7 @@ package struct RPCSession {
 
     /// Writes the response to request `number` and releases what the request held.
     package mutating func deliver(
-        _ response: Response, _ number: UInt64, node: borrowing Node, output: inout IOBuffer
+        _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard !authorization.login.isPending else { return authorization.login.receive(response) }
         pendingRequests -= 1
@@ -435,7 +438,7 @@ package struct RPCSession {
     /// Sends a client the topology, as the response to request 0, if it has changed and no
     /// rebalance is in progress. An idle client would otherwise never learn of new members, and
     /// could not find the cluster once the old ones have left. Returns whether it sent anything.
-    package mutating func announceTopology(node: borrowing Node, output: inout IOBuffer) -> Bool {
+    package mutating func announceTopology(node: Node, output: inout IOBuffer) -> Bool {
         guard state == .client, let topology = node.context.topology,
             topology.epoch > announcedEpoch, topology.plan == nil
         else { return false }
@@ -447,7 +450,7 @@ package struct RPCSession {
     }
 
     private func append(
-        _ response: Response, _ number: UInt64, node: borrowing Node, output: inout IOBuffer
+        _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         var response = response.withoutAccounts
         node.context.useClientAddresses(in: &response)
@@ -458,7 +461,8 @@ package struct RPCSession {
         var body = response.valueBytes > FrameHeader.maxFrameSize ? [] : response.encoded()
         if body.isEmpty || FrameHeader.size + body.count > FrameHeader.maxFrameSize {
             let cause = "the reply exceeds the limit of \(FrameHeader.maxFrameSize) bytes"
-            body = Response.failure(Failure(.tooLarge, cause: cause, outcome: .unknown)).encoded()
+            body = Response.failure(GrepvineFailure(.tooLarge, cause: cause, outcome: .unknown))
+                .encoded()
         }
         output.appendFrame(header, body: body)
     }
@@ -475,7 +479,7 @@ extension RPCSession {
     }
 
     /// Returns whether a request that holds `size` bytes waits for the next `TimeSlice`.
-    private func mustYield(before request: Request?, size: Int, _ node: borrowing Node) -> Bool {
+    private func mustYield(before request: Request?, size: Int, _ node: Node) -> Bool {
         guard !hasTurn, node.context.slice.isOver else { return false }
         guard case .atomic(let key, let command)? = request else {
             return size > TimeSlice.quickSize
@@ -488,13 +492,13 @@ extension RPCSession {
 extension RPCSession {
     /// Returns whether a client's frame has a sampled context, or is selected by the node.
     @inline(__always)
-    private func isSampled(_ header: FrameHeader, node: inout Node) -> Bool {
+    private func isSampled(_ header: FrameHeader, node: Node) -> Bool {
         header.trace.span != 0 || node.context.isSampleDue()
     }
 
     /// Starts the span of a request. Returns nil if the request is not traced after all.
     @inline(never)
-    private func beginSpan(of request: Request, _ header: FrameHeader, node: inout Node)
+    private func beginSpan(of request: Request, _ header: FrameHeader, node: Node)
         -> OpenSpan?
     {
         let (remote, number) = (header.trace.ifValid, header.requestID)
@@ -543,7 +547,7 @@ extension Response {
         case .failure(let failure): failure.code.rawValue
         case .ingested(let result): result.failure?.code.rawValue
         case .atomic(.error(_, let code), _):
-            code == .wrongType ? Failure.Code.wrongType.rawValue : "command-error"
+            code == .wrongType ? GrepvineFailure.Code.wrongType.rawValue : "command-error"
         default: nil
         }
     }

@@ -5,8 +5,8 @@ import GrepvineTransport
 struct ClientState {
     var version = RESPVersion.two
     /// Consistency levels chosen with CONSISTENCY; nil for the node's defaults.
-    var readLevel: Consistency?
-    var writeLevel: Consistency?
+    var readLevel: GrepvineConsistency?
+    var writeLevel: GrepvineConsistency?
     /// Set with CLIENT SETNAME or HELLO.
     var name = ""
     /// Set with CLIENT SETINFO.
@@ -56,11 +56,11 @@ struct MultiState {
 struct WatchState {
     static let maxBytes = 16 << 20
 
-    var keys: [Key] = []
+    var keys: [GrepvineKey] = []
     /// The total size of `keys`.
     var bytes = 0
-    /// Versions received so far, in the order of `keys`. See `Version.watched(hasValue:)`.
-    var versions: [Version] = []
+    /// Versions received so far, in the order of `keys`. See `GrepvineVersion.watched(hasValue:)`.
+    var versions: [GrepvineVersion] = []
 }
 
 /// Selects the commands whose replies are suppressed (CLIENT REPLY).

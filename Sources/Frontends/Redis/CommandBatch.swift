@@ -100,7 +100,7 @@ struct CommandBatch: ~Copyable {
 
     /// Parses the input of an authenticated client ahead of time.
     mutating func prepare(
-        _ bytes: UnsafeMutableRawBufferPointer, readLevel: Consistency?, _ node: borrowing Node,
+        _ bytes: UnsafeMutableRawBufferPointer, readLevel: GrepvineConsistency?, _ node: Node,
         into prefetches: inout [RecordStore.Prefetch]
     ) {
         prepared = parse(bytes, isAuthenticated: true, readLevel: readLevel, node)
@@ -135,12 +135,13 @@ struct CommandBatch: ~Copyable {
     /// Parses up to `capacity` commands and prefetches their keys. An inline command forms its own
     /// batch, because parsing modifies its bytes and cannot be repeated.
     mutating func parse(
-        _ bytes: UnsafeMutableRawBufferPointer, isAuthenticated: Bool, readLevel: Consistency?,
-        _ node: borrowing Node
+        _ bytes: UnsafeMutableRawBufferPointer, isAuthenticated: Bool,
+        readLevel: GrepvineConsistency?,
+        _ node: Node
     ) -> ParsedBatch {
         // The limit on values is a cluster setting, and can change. The decoder lets oversized keys
         // through, because the node rejects them with a more specific error.
-        let maxBulkLength = max(node.context.limits.maxValueSize, Key.maxLength + 1)
+        let maxBulkLength = max(node.context.limits.maxValueSize, GrepvineKey.maxLength + 1)
         // A login lifts the limits for the next command, so that is not parsed ahead.
         decoder.limits =
             isAuthenticated
@@ -182,14 +183,13 @@ struct CommandBatch: ~Copyable {
 
     /// Whether prefetching pays off for the parsed commands. Unlike GET and SET, most commands look
     /// at the local record before they ask other replicas.
-    private func accessesStoreImmediately(_ readLevel: Consistency?, _ node: borrowing Node) -> Bool
-    {
+    private func accessesStoreImmediately(_ readLevel: GrepvineConsistency?, _ node: Node) -> Bool {
         node.accessesStoreImmediately(readingAt: readLevel)
             || commands.contains { $0.kind == .script || $0.kind == .other }
     }
 
     /// Returns the hashes of all keys at fixed positions in the commands.
-    func keyHashes(_ node: borrowing Node) -> [RecordStore.Prefetch] {
+    func keyHashes(_ node: Node) -> [RecordStore.Prefetch] {
         var hashes = hashes
         for parsed in commands where parsed.command.count > 2 && parsed.kind != .set {
             guard let keys = RESPCommandSpec.named(decoder[parsed.command, 0])?.keys, keys.step > 0
@@ -215,7 +215,7 @@ struct CommandBatch: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func parse(_ command: RESPCommand, _ end: Int, _ node: borrowing Node)
+    private mutating func parse(_ command: RESPCommand, _ end: Int, _ node: Node)
         -> ParsedCommand
     {
         let name = ParsedCommand.packed(decoder[command, 0])

@@ -67,7 +67,7 @@ package final class CommandMonitoring {
 
     struct SlowlogEntry {
         let id: UInt64
-        let time: WallTime
+        let time: GrepvineTime
         let microseconds: Int64
         let command: CommandLatencyTimer
         let address: String
@@ -76,7 +76,7 @@ package final class CommandMonitoring {
     }
 
     struct LatencySpike {
-        let time: WallTime
+        let time: GrepvineTime
         let milliseconds: Int64
     }
 
@@ -84,14 +84,13 @@ package final class CommandMonitoring {
     /// uniqueness for every call.
     private let calls = UnsafeMutableBufferPointer<UInt64>.allocate(
         capacity: RESPCommandSpec.table.count)
-    // Exclusivity checks are unnecessary, because only the node's thread accesses this object.
     /// The slow log, as a ring buffer that overwrites its oldest entry. Appending must be cheap,
     /// because every command of a long pipeline can be slow.
-    @exclusivity(unchecked) private var ring: [SlowlogEntry] = []
-    @exclusivity(unchecked) private var oldest = 0
+    private var ring: [SlowlogEntry] = []
+    private var oldest = 0
     /// The ID of the next slow log entry.
-    @exclusivity(unchecked) private var nextSlowlogID: UInt64 = 0
-    @exclusivity(unchecked) private(set) var settings = Settings()
+    private var nextSlowlogID: UInt64 = 0
+    private(set) var settings = Settings()
     /// Latency spikes, oldest first.
     private(set) var spikes: [LatencySpike] = []
     private static let maxSpikes = 160
@@ -99,7 +98,7 @@ package final class CommandMonitoring {
     var users: [UInt64: String] = [:]
     /// The clients in MONITOR mode by ID, each with the keys that it may see; nil for all.
     private var monitors: [UInt64: KeyScope?] = [:] { didSet { isMonitored = !monitors.isEmpty } }
-    @exclusivity(unchecked) private(set) var isMonitored = false
+    private(set) var isMonitored = false
 
     package init() { calls.initialize(repeating: 0) }
 
@@ -108,7 +107,7 @@ package final class CommandMonitoring {
     func recordCall(_ spec: Int) { calls[spec] &+= 1 }
 
     /// Returns a command's calls and latencies since the last CONFIG RESETSTAT.
-    func usage(of spec: Int, _ node: borrowing Node) -> (calls: UInt64, latency: LatencyHistogram) {
+    func usage(of spec: Int, _ node: Node) -> (calls: UInt64, latency: LatencyHistogram) {
         let latency = node.metrics.operations.latency(.redis, spec)
         return (
             calls[spec],
@@ -159,7 +158,7 @@ package final class CommandMonitoring {
     /// The node's histograms at that time. They are never reset, because Prometheus reads them too.
     private var operationsAtReset: OperationMetrics?
 
-    func resetUsage(_ node: borrowing Node) {
+    func resetUsage(_ node: Node) {
         calls.update(repeating: 0)
         countersAtReset = InfoReport.counters(node)
         operationsAtReset = node.metrics.operations
@@ -195,7 +194,7 @@ package final class CommandMonitoring {
 
     /// Formats a command for MONITOR. Returns the line and the IDs of the clients that receive it.
     func monitorLine(
-        _ arguments: RESPArguments, from session: RedisConnection, now: WallTime
+        _ arguments: RESPArguments, from session: RedisConnection, now: GrepvineTime
     ) -> (text: [UInt8], clients: [UInt64]) {
         let time = now.milliseconds.fixedPoint(decimals: 3) + "000"
         var line = Array("+\(time) [\(session.state.database) \(session.address)]".utf8)

@@ -8,7 +8,7 @@ enum ErrorReply {
     static let wrongType =
         "WRONGTYPE Operation against a key holding the wrong kind of value"
 
-    static func outOfMemory(_ node: borrowing Node) -> String {
+    static func outOfMemory(_ node: Node) -> String {
         if node.replica.store.segmentLog?.isOutOfDescriptors == true {
             return "OOM \(NodeContext.descriptorRemedy); nothing was written"
         }
@@ -21,7 +21,7 @@ enum ErrorReply {
 
     /// Formats a failure as an error reply. Its first word is the error prefix that Redis clients
     /// match on.
-    static func text(for failure: Failure) -> String {
+    static func text(for failure: GrepvineFailure) -> String {
         let prefix =
             switch failure.code {
             case .unavailable, .timedOut, .stale, .notOwner: "NOREPLICAS"
@@ -34,16 +34,16 @@ enum ErrorReply {
         return "\(prefix) \(failure.message)"
     }
 
-    /// Returns the code under which the metrics count an error reply that has no `Failure`. A
+    /// Returns the code under which the metrics count an error reply that has no `GrepvineFailure`. A
     /// script can choose any prefix, so unknown prefixes share a code.
     static func code(ofPrefix prefix: String) -> String {
         switch prefix {
-        case "NOREPLICAS": Failure.Code.unavailable.rawValue
-        case "OOM": Failure.Code.overloaded.rawValue
-        case "CLUSTERDOWN": Failure.Code.notReady.rawValue
-        case "NOAUTH", "WRONGPASS": Failure.Code.unauthenticated.rawValue
-        case "NOPERM": Failure.Code.permissionDenied.rawValue
-        case "WRONGTYPE": Failure.Code.wrongType.rawValue
+        case "NOREPLICAS": GrepvineFailure.Code.unavailable.rawValue
+        case "OOM": GrepvineFailure.Code.overloaded.rawValue
+        case "CLUSTERDOWN": GrepvineFailure.Code.notReady.rawValue
+        case "NOAUTH", "WRONGPASS": GrepvineFailure.Code.unauthenticated.rawValue
+        case "NOPERM": GrepvineFailure.Code.permissionDenied.rawValue
+        case "WRONGTYPE": GrepvineFailure.Code.wrongType.rawValue
         case "MOVED", "ASK": "moved"
         case "NOSCRIPT": "no-script"
         default: "command-error"

@@ -22,13 +22,13 @@ struct ExecPlan {
     /// The commands of the transaction.
     private(set) var dataCommands: [[[UInt8]]] = []
 
-    init(_ commands: [[[UInt8]]], node: inout Node) {
+    init(_ commands: [[[UInt8]]], node: Node) {
         for command in commands {
             guard let spec = command[0].withUnsafeBytes({ RESPCommandSpec.named($0) }) else {
                 preconditionFailure("an unknown command was queued: \(command[0])")
             }
             var step = Step(spec: spec, arguments: command, usesHandler: true)
-            if let dataCommand = Self.dataCommand(for: command, spec, &node) {
+            if let dataCommand = Self.dataCommand(for: command, spec, node) {
                 step.position = dataCommands.count
                 step.usesHandler = spec.definition.route == .select
                 dataCommands.append(dataCommand)
@@ -40,7 +40,7 @@ struct ExecPlan {
     /// Returns the form in which a command runs in the transaction, or nil if it accesses no data.
     /// A script call that is invalid also gives nil, and gets its error from the command's handler.
     private static func dataCommand(
-        for command: [[UInt8]], _ spec: RESPCommandSpec, _ node: inout Node
+        for command: [[UInt8]], _ spec: RESPCommandSpec, _ node: Node
     )
         -> [[UInt8]]?
     {
@@ -49,7 +49,7 @@ struct ExecPlan {
         case (_, .shardMessage):
             let channel = Subscriptions.shardPrefix + command[1]
             return [CommandDefinition.publish.nameBytes, channel, command[2]]
-        case (.script, _): return script(command, spec, &node)
+        case (.script, _): return script(command, spec, node)
         case (_, .scriptLoad):
             // A later EVALSHA of the same block needs the script before the transaction runs.
             if command.count == 3,
@@ -65,7 +65,7 @@ struct ExecPlan {
     }
 
     /// Rewrites any call of a script as EVAL or EVAL_RO.
-    private static func script(_ command: [[UInt8]], _ spec: RESPCommandSpec, _ node: inout Node)
+    private static func script(_ command: [[UInt8]], _ spec: RESPCommandSpec, _ node: Node)
         -> [[UInt8]]?
     {
         guard node.context.scriptEngine != nil,
@@ -84,7 +84,7 @@ struct ExecPlan {
 extension RedisConnection {
     /// Completes request `number` if it is an EXEC that has committed. Returns false otherwise.
     func finishExec(
-        _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     )
         -> Bool
     {
@@ -96,39 +96,39 @@ extension RedisConnection {
             var array = IOBuffer()
             array.appendArrayHeader(plan.steps.count)
             for (step, reply) in zip(plan.steps, replies) {
-                record(step, node: &node)
+                record(step, node: node)
                 encoder.append(reply, to: step, state.version, &array)
             }
             _ = queue.receive(.bytes(array.bytes), size: array.count, number)
-            flush(&output, node: &node)
+            flush(&output, node: node)
             return true
         }
         // The array goes to the end of the queue, behind any messages that have arrived meanwhile.
         _ = queue.receive(.bytes([]), number)
-        flush(&output, node: &node)
+        flush(&output, node: node)
         if isSuppressed {
             var discarded = IOBuffer()
             queue.isSuppressed = true
-            finishExec(plan, replies: replies, node: &node, output: &discarded)
+            finishExec(plan, replies: replies, node: node, output: &discarded)
             queue.isSuppressed = false
         } else {
-            finishExec(plan, replies: replies, node: &node, output: &output)
+            finishExec(plan, replies: replies, node: node, output: &output)
         }
         if !queue.isEmpty { barrierRequest = number }
-        flush(&output, node: &node)
+        flush(&output, node: node)
         return true
     }
 
     /// Writes the transaction's replies, and runs the other commands at their positions. All
     /// elements are written or queued in this call, so no message can come between them.
     func finishExec(
-        _ plan: ExecPlan, replies: [CommandReply], node: inout Node, output: inout IOBuffer
+        _ plan: ExecPlan, replies: [CommandReply], node: Node, output: inout IOBuffer
     ) {
         reply(&output) { $0.appendArrayHeader(plan.steps.count) }
         let limit = output.count + queue.bytes + maxReplySize
         let oldTracking = state.tracking?.options
         for step in plan.steps {
-            record(step, node: &node)
+            record(step, node: node)
             if output.count + queue.bytes > limit, step.spec.definition.route != .select {
                 let outcome = step.position == nil ? "was not executed" : "was executed"
                 reply(
@@ -137,7 +137,7 @@ extension RedisConnection {
             } else if let position = step.position, !step.usesHandler {
                 let (encoder, version) = (encoder, state.version)
                 reply(&output) { encoder.append(replies[position], to: step, version, &$0) }
-            } else if step.position == nil, let error = refusal(ofDeferred: step, node: &node) {
+            } else if step.position == nil, let error = refusal(ofDeferred: step, node: node) {
                 reply(error: error, &output)
             } else if step.spec.definition.isScript {
                 let message =
@@ -148,7 +148,7 @@ extension RedisConnection {
                 var handler = step.spec.handler
                 if case .handler(let replacement) = step.spec.execRole { handler = replacement }
                 Self.withArguments(step.arguments) {
-                    handler(RedisCommandContext(self), $0, &node, &output)
+                    handler(RedisCommandContext(self), $0, node, &output)
                 }
             }
         }
@@ -158,10 +158,10 @@ extension RedisConnection {
         }
     }
 
-    private func record(_ step: ExecPlan.Step, node: inout Node) {
+    private func record(_ step: ExecPlan.Step, node: Node) {
         recordCall(step.spec.number)
         guard commandStats.isMonitored, !step.spec.traits.contains(.skipMonitor) else { return }
-        Self.withArguments(step.arguments) { feedMonitors($0, to: &node) }
+        Self.withArguments(step.arguments) { feedMonitors($0, to: node) }
     }
 
     /// Calls `body` with a queued command in the form that handlers take.

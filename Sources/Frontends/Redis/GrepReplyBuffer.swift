@@ -79,7 +79,7 @@ final class GrepReplyBuffer {
         if isTruncated {
             summary.limitReached = true
             let last = hits.entries.last?.totals
-            var position = hits.lastPosition(in: query.order) ?? GrepPosition(key: Key([]))
+            var position = hits.lastPosition(in: query.order) ?? GrepPosition(key: GrepvineKey([]))
             position.line = lastLine
             position.matchingLines = lastLine > 0 ? last?.matchingLines ?? 0 : 0
             summary.cursor = last == nil && query.cursor != nil ? query.cursor : cursor(position)

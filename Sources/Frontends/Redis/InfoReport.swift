@@ -12,7 +12,7 @@ enum InfoReport {
     /// - Parameter scope: The keys that the client may see, if those are not all. The report then
     ///   has no figures that depend on other keys.
     static func info(
-        _ node: borrowing Node, _ commandStats: CommandMonitoring, sections: [String],
+        _ node: Node, _ commandStats: CommandMonitoring, sections: [String],
         scope: KeyScope? = nil
     ) -> String {
         var all = [
@@ -43,7 +43,7 @@ enum InfoReport {
         fields.map { "\($0.key):\($0.value)\r\n" }.joined()
     }
 
-    private static func server(_ node: borrowing Node) -> String {
+    private static func server(_ node: Node) -> String {
         let uptime = max(0, (node.now.instant - node.started).wholeMilliseconds / 1000)
         return lines([
             "redis_version": ServerVersion.redisVersion, "server_name": "grepvine",
@@ -59,7 +59,7 @@ enum InfoReport {
         ])
     }
 
-    private static func clients(_ node: borrowing Node) -> String {
+    private static func clients(_ node: Node) -> String {
         lines([
             "connected_clients": String(
                 node.context.metrics.openConnections - node.context.metrics.peerConnections),
@@ -70,7 +70,7 @@ enum InfoReport {
         ])
     }
 
-    private static func memory(_ node: borrowing Node) -> String {
+    private static func memory(_ node: Node) -> String {
         let store = node.replica.store.statistics
         return lines([
             "used_memory": String(store.allocatedBytes),
@@ -91,7 +91,7 @@ enum InfoReport {
         ])
     }
 
-    private static func memoryLimit(_ node: borrowing Node) -> String {
+    private static func memoryLimit(_ node: Node) -> String {
         lines([
             "maxmemory": String(node.context.configuration.limits.maxMemory ?? 0),
             "maxmemory_human": humanReadable(node.context.configuration.limits.maxMemory ?? 0),
@@ -137,7 +137,7 @@ enum InfoReport {
 
     /// Returns the counters of INFO's stats section since the node started. CONFIG RESETSTAT saves
     /// them as a baseline.
-    static func counters(_ node: borrowing Node) -> [String: UInt64] {
+    static func counters(_ node: Node) -> [String: UInt64] {
         let metrics = node.context.metrics
         let store = node.replica.store.statistics
         return [
@@ -149,7 +149,7 @@ enum InfoReport {
         ]
     }
 
-    private static func stats(_ node: borrowing Node, _ commandStats: CommandMonitoring) -> String {
+    private static func stats(_ node: Node, _ commandStats: CommandMonitoring) -> String {
         let metrics = node.context.metrics
         let counters = counters(node)
         func count(_ name: String) -> String {
@@ -184,7 +184,7 @@ enum InfoReport {
         "\(Double(bytes * 100 / 1024) / 100)"
     }
 
-    private static func cpu(_ node: borrowing Node) -> String {
+    private static func cpu(_ node: Node) -> String {
         let process = node.context.metrics.process
         return lines([
             "used_cpu_sys": "\(process.systemSeconds)", "used_cpu_user": "\(process.userSeconds)",
@@ -194,7 +194,7 @@ enum InfoReport {
 
     /// Builds the commandstats section. `usec` is the time from reading the commands to writing
     /// their replies, not CPU time.
-    private static func commands(_ node: borrowing Node, _ commandStats: CommandMonitoring)
+    private static func commands(_ node: Node, _ commandStats: CommandMonitoring)
         -> String
     {
         var text = ""
@@ -209,12 +209,12 @@ enum InfoReport {
         return text
     }
 
-    private static func cluster(_ node: borrowing Node) -> String {
+    private static func cluster(_ node: Node) -> String {
         "cluster_enabled:\(node.context.configuration.respMode == .cluster ? 1 : 0)\r\n"
     }
 
     /// Lists the databases that have keys. Those that `scope` covers only in part are left out.
-    private static func keyspace(_ node: borrowing Node, _ scope: KeyScope?) -> String {
+    private static func keyspace(_ node: Node, _ scope: KeyScope?) -> String {
         let partitions = Partition.all.filter { node.context.reportsKeys(in: $0, node.replica) }
         var databases = node.replica.store.databaseSizes(in: partitions)
         if let scope {
@@ -224,7 +224,7 @@ enum InfoReport {
             .map { "db\($0):keys=\($1.keys),expires=\($1.expiring),avg_ttl=0\r\n" }.joined()
     }
 
-    private static func grepvine(_ node: borrowing Node) -> String {
+    private static func grepvine(_ node: Node) -> String {
         lines([
             "node_id": "\(node.id)", "node_name": node.context.configuration.name,
             "cluster_name": node.context.configuration.cluster,
@@ -237,7 +237,7 @@ enum InfoReport {
         ])
     }
 
-    private static func load(_ node: borrowing Node) -> String {
+    private static func load(_ node: Node) -> String {
         lines([
             "tombstones": String(node.replica.store.statistics.tombstones),
             "overloaded": String(node.context.metrics.overloaded),
@@ -246,7 +246,7 @@ enum InfoReport {
 
     /// Builds the reply to CLUSTER INFO. The state is `ok` if every slot has enough reachable
     /// replicas for reads and writes.
-    static func clusterInfo(_ node: borrowing Node) -> String {
+    static func clusterInfo(_ node: Node) -> String {
         let view = RedisClusterView(node)
         let masters = Set(view.ranges.compactMap(\.master)).count
         let served = Partition.all.count { node.context.isServed($0) } * Int(Partition.slots)
@@ -263,7 +263,7 @@ enum InfoReport {
 
     /// Builds the reply to CLUSTER NODES: one line per member, with the slots that it is the master
     /// of.
-    static func clusterNodes(_ node: borrowing Node, reachedAt host: String?) -> String {
+    static func clusterNodes(_ node: Node, reachedAt host: String?) -> String {
         guard let topology = node.context.topology else { return "" }
         let view = RedisClusterView(node, reachedAt: host)
         // Clients expect a line with the flag `myself`, also from a node that has left.

@@ -5,7 +5,7 @@ import GrepvineStorage
 /// and database.
 struct KeyFilter {
     var pattern: [UInt8]? { didSet { pattern = pattern.map(RedisGlob.simplified) } }
-    /// The required `ContentType.kind`; nil for any type.
+    /// The required `GrepvineContentType.kind`; nil for any type.
     var kind: UInt8?
     /// The database to list. Nil selects all databases and keeps the database prefix in key names.
     var database: Int?

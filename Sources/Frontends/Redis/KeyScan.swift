@@ -49,7 +49,7 @@ struct KeyCollector {
     /// The scan has wrapped around to the beginning.
     private var hasWrapped = false
     private var finishedPartitions = 0
-    private(set) var keys: [Key] = []
+    private(set) var keys: [GrepvineKey] = []
     private(set) var count = 0
     private var bytes = 0
 
@@ -105,11 +105,11 @@ struct KeyCollector {
             guard let name = filter.name(of: key.bytes) else { continue }
             count += 1
             guard goal != .count else { continue }
-            keys.append(Key(name))
+            keys.append(GrepvineKey(name))
             bytes += name.count + 16
         }
     }
 
-    static let replyTooLarge = Failure(
+    static let replyTooLarge = GrepvineFailure(
         .tooLarge, "matching key names exceed the limit of \(maxBytes) bytes; use SCAN")
 }

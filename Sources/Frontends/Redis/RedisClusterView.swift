@@ -17,21 +17,22 @@ struct RedisClusterView {
     }
 
     /// The client-facing address and the availability of each member, in topology order.
-    let endpoints: [(address: Address, respPort: UInt16, availability: MemberAvailability)]
+    let endpoints: [(address: GrepvineAddress, respPort: UInt16, availability: MemberAvailability)]
     let ranges: [MasterRange]
 
     /// - Parameter host: The host that the client connected to. It replaces the loopback address
     ///   that a single node advertises when it listens on all interfaces.
-    init(_ node: borrowing Node, reachedAt host: String? = nil) {
+    init(_ node: Node, reachedAt host: String? = nil) {
         let members = node.context.topology?.members ?? []
-        var endpoints: [(address: Address, respPort: UInt16, availability: MemberAvailability)] = []
+        var endpoints:
+            [(address: GrepvineAddress, respPort: UInt16, availability: MemberAvailability)] = []
         for member in members {
             var (address, respPort) = node.context.endpoint(of: member)
             if let host, members.count == 1, member.id == node.id,
                 node.configuration.clientHost == nil,
                 ["127.0.0.1", "::1"].contains(address.host)
             {
-                address = Address(host: host, port: address.port)
+                address = GrepvineAddress(host: host, port: address.port)
             }
             endpoints.append(
                 (address, respPort, node.context.availability(of: member.id, node.replica)))

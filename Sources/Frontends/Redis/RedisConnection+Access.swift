@@ -11,13 +11,13 @@ extension RedisConnection {
 
     /// Returns whether the connection has logged in, or has a user's certificate and has been idle
     /// so far.
-    package func hasIdentity(node: inout Node) -> Bool {
-        if !hasCaller { openCaller(node: &node) }
+    package func hasIdentity(node: Node) -> Bool {
+        if !hasCaller { openCaller(node: node) }
         return isAuthenticated
     }
 
     /// Gives the connection the identity that it has without logging in.
-    func openCaller(node: inout Node) {
+    func openCaller(node: Node) {
         caller = node.openCaller(origin, session: id)
         hasCaller = true
         commandStats.users[id] = caller.isAuthenticated ? caller.name : nil
@@ -25,21 +25,21 @@ extension RedisConnection {
 
     /// Applies a change of the cluster's users. Returns false if the connection must be closed: its
     /// credentials are no longer valid, or it has lost the right to what it is waiting for.
-    package func revalidate(node: inout Node) -> Bool {
+    package func revalidate(node: Node) -> Bool {
         guard hasCaller else { return true }
-        guard node.revalidate(&caller), keepsStandingRights(node: &node) else {
+        guard node.revalidate(&caller), keepsStandingRights(node: node) else {
             node.pubSub.subscriptions.removeAll(of: id)
             commandStats.forget(id)
-            kill(node: &node)
+            kill(node: node)
             return false
         }
-        revalidateTracking(node: &node)
+        revalidateTracking(node: node)
         return true
     }
 
     /// Returns whether the caller may continue its subscriptions, its MONITOR, its client-side
     /// caching and its blocking command.
-    private func keepsStandingRights(node: inout Node) -> Bool {
+    private func keepsStandingRights(node: Node) -> Bool {
         var commands: [[[UInt8]]] = []
         let kinds: [(Subscriptions.Kind, String)] = [
             (.channel, "subscribe"), (.pattern, "psubscribe"), (.shard, "ssubscribe"),
@@ -93,12 +93,12 @@ extension RedisConnection {
     /// Checks a command before it is executed or queued (rule U1). Replies and returns false if it
     /// is refused. An unknown command passes, because its only effect is an error reply.
     func admit(
-        _ spec: RESPCommandSpec?, _ arguments: RESPArguments, database: Int, node: inout Node,
+        _ spec: RESPCommandSpec?, _ arguments: RESPArguments, database: Int, node: Node,
         output: inout IOBuffer
     ) -> Bool {
         var error: String?
         if let spec, spec.accepts(arguments: arguments.count) {
-            error = refusal(of: spec, count: arguments.count, database: database, node: &node) {
+            error = refusal(of: spec, count: arguments.count, database: database, node: node) {
                 Array(arguments[$0])
             }
         } else if !caller.isAuthenticated, spec?.traits.contains(.noAuthentication) != true {
@@ -116,36 +116,36 @@ extension RedisConnection {
 
     /// Checks the queued commands again, because rights may have changed since. Returns the error
     /// for EXEC; if there is none, the administrative commands among them are audited.
-    func refusal(ofQueued commands: [[[UInt8]]], node: inout Node) -> String? {
+    func refusal(ofQueued commands: [[[UInt8]]], node: Node) -> String? {
         guard !caller.isUnrestricted || isAudited(node) else { return nil }
         let specs = commands.compactMap { RESPCommandSpec.named($0[0]) }
         var database = state.database
         for (spec, command) in zip(specs, commands) where !caller.isUnrestricted {
             let error = refusal(
-                of: spec, count: command.count, database: database, isRepeated: true, node: &node
+                of: spec, count: command.count, database: database, isRepeated: true, node: node
             ) { command[$0] }
             if let error { return error }
             database = Transaction.selectedDatabase(command) ?? database
         }
         for (spec, command) in zip(specs, commands) where spec.mayNeedAudit {
-            audit(spec, count: command.count, node: &node) { command[$0] }
+            audit(spec, count: command.count, node: node) { command[$0] }
         }
         return nil
     }
 
     /// Checks a command that EXEC runs after its transaction has committed. Rights may have changed
     /// while the transaction ran, and a subscription or a new user would outlast them.
-    func refusal(ofDeferred step: ExecPlan.Step, node: inout Node) -> String? {
+    func refusal(ofDeferred step: ExecPlan.Step, node: Node) -> String? {
         guard !caller.isUnrestricted else { return nil }
         return refusal(
             of: step.spec, count: step.arguments.count, database: state.database, isRepeated: true,
-            node: &node
+            node: node
         ) { step.arguments[$0] }
     }
 
     private func refusal(
         of spec: RESPCommandSpec, count: Int, database: Int, isRepeated: Bool = false,
-        node: inout Node, _ argument: (Int) -> [UInt8]
+        node: Node, _ argument: (Int) -> [UInt8]
     ) -> String? {
         guard !spec.traits.contains(.noAuthentication) else { return nil }
         guard let operation = spec.access.operation(count: count, database: database, argument)
@@ -163,7 +163,7 @@ extension RedisConnection {
 
     /// Logs an administrative command or a flush by its name. Arguments may be secret.
     func audit(
-        _ spec: RESPCommandSpec, count: Int, node: inout Node, _ argument: (Int) -> [UInt8]
+        _ spec: RESPCommandSpec, count: Int, node: Node, _ argument: (Int) -> [UInt8]
     ) {
         guard isAudited(node), let form = spec.access.form(count: count, argument), form.needsAudit
         else { return }
@@ -171,7 +171,7 @@ extension RedisConnection {
     }
 
     /// False for an anonymous client, whose name would say nothing.
-    private func isAudited(_ node: borrowing Node) -> Bool {
+    private func isAudited(_ node: Node) -> Bool {
         caller.name != Account.defaultName || !node.allowsAnonymousClients
     }
 

@@ -16,7 +16,7 @@ struct DatabaseFlush {
     /// Where the listing continues; nil after its last page.
     var cursor: UInt64? = 0
     /// The listed keys that have not been deleted yet.
-    var keys: ArraySlice<Key> = []
+    var keys: ArraySlice<GrepvineKey> = []
     /// The number of keys that the running transaction deletes; 0 while a page is being listed.
     var deletingCount = 0
     /// The most keys per transaction. A full node may have no room for a large commit record.
@@ -29,31 +29,31 @@ struct DatabaseFlush {
 extension RedisConnection {
     /// Starts FLUSHDB. Where it can, it first tries FLUSHALL, which is faster but also removes the
     /// jobs of all users.
-    func beginFlush(_ request: RequestID, node: inout Node) {
+    func beginFlush(_ request: RequestID, node: Node) {
         var flush = DatabaseFlush(number: request.number, selection: .all(database: state.database))
         guard caller.permissions.isUnrestricted || caller.permissions.settable.covers(.all),
             node.mayFlushAll(for: state.database)
-        else { return advance(flush, node: &node) }
+        else { return advance(flush, node: node) }
         flush.isFlushingAll = true
         databaseFlush = flush
         node.flushAll(for: state.database, request)
     }
 
-    func continueFlush(with page: KeyspaceQueryResult, node: inout Node) {
+    func continueFlush(with page: KeyspaceQueryResult, node: Node) {
         guard var flush = databaseFlush.take() else { return }
         let filter = KeyFilter(flush.selection)
         flush.keys += page.keys.filter { filter.name(of: $0.bytes) != nil }
         flush.cursor = page.cursor == 0 ? nil : page.cursor
-        advance(flush, node: &node)
+        advance(flush, node: node)
     }
 
     /// Handles the response to FLUSHALL or to a transaction, or the failure of a listing.
-    func continueFlush(after response: Response, node: inout Node) {
+    func continueFlush(after response: Response, node: Node) {
         guard var flush = databaseFlush.take() else { return }
         switch response {
         case .failure(FlushCoordinator.refusal) where flush.isFlushingAll:
             flush.isFlushingAll = false
-        case _ where flush.isFlushingAll: return finish(flush, response, node: &node)
+        case _ where flush.isFlushingAll: return finish(flush, response, node: node)
         case .atomic(.integer, _):
             flush.keys.removeFirst(flush.deletingCount)
             flush.batchSize = min(2 * flush.batchSize, DatabaseFlush.maxBatchSize)
@@ -64,15 +64,15 @@ extension RedisConnection {
             flush.batchSize = flush.deletingCount / 2
         case .failure(let failure):
             let isPartial = flush.hasDeleted || flush.deletingCount > 0 && !failure.isDefinite
-            let outcome: Failure.Outcome = isPartial ? .partial : .notApplied
-            return finish(flush, .failure(failure.with(outcome)), node: &node)
-        default: return finish(flush, response, node: &node)
+            let outcome: GrepvineFailure.Outcome = isPartial ? .partial : .notApplied
+            return finish(flush, .failure(failure.with(outcome)), node: node)
+        default: return finish(flush, response, node: node)
         }
-        advance(flush, node: &node)
+        advance(flush, node: node)
     }
 
     /// Lists keys until there are enough for a transaction, and then starts it.
-    private func advance(_ flush: DatabaseFlush, node: inout Node) {
+    private func advance(_ flush: DatabaseFlush, node: Node) {
         var flush = flush
         let request = RequestID(session: id, number: flush.number)
         if let cursor = flush.cursor, flush.keys.count < flush.batchSize {
@@ -82,14 +82,14 @@ extension RedisConnection {
             return node.listAtQuorum(flush.selection, prefixes: prefixes, from: cursor, request)
         }
         let keys = flush.keys.prefix(flush.batchSize).map(\.bytes)
-        guard !keys.isEmpty else { return finish(flush, .atomic(.ok, .zero), node: &node) }
+        guard !keys.isEmpty else { return finish(flush, .atomic(.ok, .zero), node: node) }
         flush.deletingCount = keys.count
         databaseFlush = flush
         let delete = onBehalfOfClient(Transaction(.command([Array("del".utf8)] + keys)), node)
         node.run(delete, request)
     }
 
-    private func finish(_ flush: DatabaseFlush, _ response: Response, node: inout Node) {
-        node.context.effects.append(.reply(response, RequestID(session: id, number: flush.number)))
+    private func finish(_ flush: DatabaseFlush, _ response: Response, node: Node) {
+        node.context.perform(.reply(response, RequestID(session: id, number: flush.number)))
     }
 }

@@ -20,7 +20,7 @@ extension RedisConnection {
         "WRONGPASS invalid username-password pair or user is disabled."
 
     func logIn(
-        _ credentials: Credentials, hello: HelloOptions?, node: inout Node, output: inout IOBuffer
+        _ credentials: Credentials, hello: HelloOptions?, node: Node, output: inout IOBuffer
     ) {
         guard pendingLogin == nil else {
             return reply(error: "ERR another login is in progress", &output)
@@ -32,7 +32,7 @@ extension RedisConnection {
             return reply(error: Self.wrongPassword, &output)
         }
         let number = queue.nextNumber
-        var failure: Failure?
+        var failure: GrepvineFailure?
         switch node.logIn(&caller, credentials, RequestID(session: id, number: number)) {
         case .pending:
             queue.append(.ok, state.version)
@@ -41,24 +41,24 @@ extension RedisConnection {
         case .refused(let reason): failure = reason
         case .accepted: break
         }
-        let text = concludeLogin(failure, hello: hello, node: &node)
+        let text = concludeLogin(failure, hello: hello, node: node)
         reply(&output) { $0.append(text) }
     }
 
     /// Handles the node's response to the pending login.
     func finish(
-        _ login: PendingLogin, _ response: Response, node: inout Node, output: inout IOBuffer
+        _ login: PendingLogin, _ response: Response, node: Node, output: inout IOBuffer
     ) {
         pendingLogin = nil
-        let failure: Failure? =
+        let failure: GrepvineFailure? =
             if case .failure(let reason) = response { reason } else { node.completeLogin(&caller) }
-        let text = concludeLogin(failure, hello: login.hello, node: &node)
+        let text = concludeLogin(failure, hello: login.hello, node: node)
         _ = queue.receive(.bytes(text), size: text.count, login.number)
-        flush(&output, node: &node)
+        flush(&output, node: node)
     }
 
     /// Applies the outcome of a login to the connection, and returns the encoded reply.
-    private func concludeLogin(_ failure: Failure?, hello: HelloOptions?, node: inout Node)
+    private func concludeLogin(_ failure: GrepvineFailure?, hello: HelloOptions?, node: Node)
         -> [UInt8]
     {
         var text = IOBuffer()
@@ -70,7 +70,7 @@ extension RedisConnection {
             return text.bytes
         }
         commandStats.users[id] = caller.name
-        _ = revalidate(node: &node)
+        _ = revalidate(node: node)
         if let hello {
             hello.apply(to: RedisCommandContext(self), node, reply: &text)
         } else {

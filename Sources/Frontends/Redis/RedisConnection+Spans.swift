@@ -9,7 +9,7 @@ extension RedisConnection {
     /// Starts and enters the span of a command that is about to be executed. Returns false if the
     /// command is not traced after all.
     @inline(never)
-    func beginSpan(of parsed: ParsedCommand, node: inout Node) -> Bool {
+    func beginSpan(of parsed: ParsedCommand, node: Node) -> Bool {
         guard !needsDatabasePrefix(parsed), node.context.selectSample() else { return false }
         // A command that is queued for EXEC belongs to the span of EXEC.
         guard caller.isAuthenticated, let spec = RESPCommandSpec.named(batch[parsed.command, 0]),
@@ -39,7 +39,7 @@ extension RedisConnection {
 
     /// Leaves the span of the command that has just been executed.
     @inline(never)
-    func leaveSpan(node: inout Node) {
+    func leaveSpan(node: Node) {
         node.context.enter(nil)
         if isBlocked { tracedCommands.last?.isLogged = false }
         finishSubmission()

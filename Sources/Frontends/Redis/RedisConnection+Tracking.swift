@@ -8,9 +8,9 @@ package import GrepvineTransport
 /// The writes of a tracking connection, from their submission until their invalidations are sent.
 struct OwnWrites {
     /// The keys of the writes in flight, by request number.
-    fileprivate var inFlight: [UInt64: Key] = [:]
+    fileprivate var inFlight: [UInt64: GrepvineKey] = [:]
     /// The keys whose invalidations directly follow the replies to these requests.
-    fileprivate var finished: [UInt64: Key] = [:]
+    fileprivate var finished: [UInt64: GrepvineKey] = [:]
 
     var hasInFlight: Bool { !inFlight.isEmpty }
     var hasFinished: Bool { !finished.isEmpty }
@@ -44,17 +44,17 @@ extension RedisConnection {
     }
 
     /// Returns the request to submit in place of `request`, and announces it if it is a write.
-    func tracked(_ request: Request, _ id: RequestID, node: inout Node) -> Request {
+    func tracked(_ request: Request, _ id: RequestID, node: Node) -> Request {
         switch request {
         case .get(let key, _, _) where state.cachesReply:
             noteRead(of: key)
             return .trackedGet(key)
         case .set(let key, _, _, _, _, _), .delete(let key, _, _):
-            beginOwnWrite(of: key, id, node: &node)
+            beginOwnWrite(of: key, id, node: node)
         case .atomic(let key, let command):
-            if state.cachesReply { trackBeforeCommand(key, id, node: &node) }
+            if state.cachesReply { trackBeforeCommand(key, id, node: node) }
             if command.batchedCommands?.contains(where: \.mayWrite) ?? command.mayWrite {
-                beginOwnWrite(of: key, id, node: &node)
+                beginOwnWrite(of: key, id, node: node)
             }
         default: break
         }
@@ -62,7 +62,7 @@ extension RedisConnection {
     }
 
     /// Handles the response to a request, if that is a write of a tracking connection.
-    func finishOwnWrite(_ response: Response, _ number: UInt64, node: inout Node) {
+    func finishOwnWrite(_ response: Response, _ number: UInt64, node: Node) {
         guard let key = ownWrites.inFlight.removeValue(forKey: number),
             node.finishOwnWrite(of: key, by: id, response)
         else { return }
@@ -80,7 +80,7 @@ extension RedisConnection {
 
     /// Invalidates all keys if the connection's rights have changed, so that it neither keeps nor
     /// receives the names of keys that it may no longer read.
-    func revalidateTracking(node: inout Node) {
+    func revalidateTracking(node: Node) {
         guard state.tracking?.adoptRights(of: caller) == true, let options = state.tracking?.options
         else { return }
         node.startTracking(id, options)
@@ -89,17 +89,17 @@ extension RedisConnection {
 
     /// Reads a key just before an atomic command, whose reply is then at least as new as the
     /// tracked version. The number of this read is not in the reply queue.
-    private func trackBeforeCommand(_ key: Key, _ command: RequestID, node: inout Node) {
+    private func trackBeforeCommand(_ key: GrepvineKey, _ command: RequestID, node: Node) {
         let read = RequestID(session: id, number: command.number | 1 << 63)
         node.handle(.request(.trackedGet(key), read, deadline: nil), at: node.now)
     }
 
-    private func beginOwnWrite(of key: Key, _ request: RequestID, node: inout Node) {
+    private func beginOwnWrite(of key: GrepvineKey, _ request: RequestID, node: Node) {
         ownWrites.inFlight[request.number] = key
         node.beginOwnWrite(of: key, by: id)
     }
 
-    private func noteRead(of key: Key) {
+    private func noteRead(of key: GrepvineKey) {
         if state.database == 0, DatabaseKeyPrefix.number(of: key.bytes) > 0 {
             usesStoredNames = true
         }

@@ -15,29 +15,26 @@ package import GrepvineTransport
 ///
 /// Commands are parsed in batches, so that their keys can be prefetched before they execute. A
 /// command that needs no other node is replied to immediately.
-///
-/// Hot properties are `@exclusivity(unchecked)`. This is safe because one thread runs the
-/// connection and nothing that it calls re-enters it.
 package final class RedisConnection {
     package let id: UInt64
     let address: String
     /// The remote end. The server sets it before the first input.
     package var origin: ConnectionOrigin
     /// The address of this node that the client connected to; nil if unknown.
-    package var localAddress: Address?
+    package var localAddress: GrepvineAddress?
     /// The connection's user and its rights. It has none until the first input arrives.
-    @exclusivity(unchecked) package var caller: Caller
-    @exclusivity(unchecked) var hasCaller = false
-    @exclusivity(unchecked) var pendingLogin: PendingLogin?
+    package var caller: Caller
+    var hasCaller = false
+    var pendingLogin: PendingLogin?
     private let started: Instant
     /// Command statistics, shared by all Redis clients of the node.
     let commandStats: CommandMonitoring
     /// Index in `RESPCommandSpec.table` of the most recent command, for CLIENT LIST.
-    @exclusivity(unchecked) private var lastCommand = 0
-    @exclusivity(unchecked) var state = ClientState() { didSet { updateDispatchPath() } }
-    @exclusivity(unchecked) var queue = ReplyQueue()
+    private var lastCommand = 0
+    var state = ClientState() { didSet { updateDispatchPath() } }
+    var queue = ReplyQueue()
     /// The command at the head of the input, if some of its requests have not been sent yet.
-    @exclusivity(unchecked) var pendingCommand: PendingCommand?
+    var pendingCommand: PendingCommand?
     /// Selects the commands whose replies are suppressed (CLIENT REPLY).
     var replySuppression = ReplySuppression.none {
         didSet {
@@ -46,51 +43,51 @@ package final class RedisConnection {
         }
     }
     /// True if the client's state rules out the fast path for GET and SET.
-    @exclusivity(unchecked) private var needsGeneralPath: Bool
+    private var needsGeneralPath: Bool
     private let allowsFastPath: Bool
     /// The number of a request that must complete before any later command starts.
-    @exclusivity(unchecked) var barrierRequest: UInt64?
+    var barrierRequest: UInt64?
     /// Whether `ClientReplies.holdChunkedReads` has been called for this connection.
-    @exclusivity(unchecked) private var holdsChunkedReads = false
-    @exclusivity(unchecked) private(set) var deferred = DeferredCommands()
+    private var holdsChunkedReads = false
+    private(set) var deferred = DeferredCommands()
     /// Scripts and transactions in flight, by request number.
-    @exclusivity(unchecked) var transactions: [UInt64: Transaction] = [:]
+    var transactions: [UInt64: Transaction] = [:]
     /// The keys that each running scan has collected, by request number.
-    @exclusivity(unchecked) var keyCollectors: [UInt64: KeyCollector] = [:]
-    @exclusivity(unchecked) var databaseFlush: DatabaseFlush?
-    @exclusivity(unchecked) var prefixedCommand = PrefixedCommand()
+    var keyCollectors: [UInt64: KeyCollector] = [:]
+    var databaseFlush: DatabaseFlush?
+    var prefixedCommand = PrefixedCommand()
     /// The partial result of the oldest command, if only some of its keys have completed.
-    @exclusivity(unchecked) private var multiKeyResult = MultiKeyResult()
+    private var multiKeyResult = MultiKeyResult()
     /// True if the node had no capacity or no time for the next request. The caller must call
     /// `receive` again when it has both.
-    @exclusivity(unchecked) package internal(set) var isThrottled = false
+    package internal(set) var isThrottled = false
     /// Tracks the cold values that must be loaded from disk before the next commands run.
-    @exclusivity(unchecked) package var coldValueWait = ColdValueWait()
+    package var coldValueWait = ColdValueWait()
     /// Total size of the buffered GREP replies in bytes.
-    @exclusivity(unchecked) private var grepBytes = 0
+    private var grepBytes = 0
     /// When input was last processed. TTLs in replies are relative to this time.
-    @exclusivity(unchecked) private var lastInputTime: MonotonicAndWallTime
+    private var lastInputTime: MonotonicAndWallTime
     /// The node's limit on the size of one reply, in bytes.
-    @exclusivity(unchecked) var maxReplySize = Int.max
+    var maxReplySize = Int.max
     /// The start time of the commands that are being executed.
-    @exclusivity(unchecked) var readTime = Instant.start
-    @exclusivity(unchecked) package var answered = AnsweredRequests(.redis) {
+    var readTime = Instant.start
+    package var answered = AnsweredRequests(.redis) {
         RESPCommandSpec.table[$0].name
     }
     /// When input or a response from the node was last processed.
-    @exclusivity(unchecked) var lastActivityTime: MonotonicAndWallTime
-    @exclusivity(unchecked) package internal(set) var isClosing = false
+    var lastActivityTime: MonotonicAndWallTime
+    package internal(set) var isClosing = false
 
-    @exclusivity(unchecked) var batch = CommandBatch()
+    var batch = CommandBatch()
     /// Hashes of the next keys of the read command that is being submitted.
-    @exclusivity(unchecked) private var readKeys: [RecordStore.Prefetch] = []
-    @exclusivity(unchecked) var ownWrites = OwnWrites()
+    private var readKeys: [RecordStore.Prefetch] = []
+    var ownWrites = OwnWrites()
     /// Whether the client has cached a key of another database under its prefixed name.
     var usesStoredNames = false
     /// Encoded push messages that wait for the end of a reply.
-    @exclusivity(unchecked) var deferredPushes: [UInt8] = []
+    var deferredPushes: [UInt8] = []
     /// The spans of the commands that have no reply yet, oldest first.
-    @exclusivity(unchecked) var tracedCommands: [OpenSpan] = []
+    var tracedCommands: [OpenSpan] = []
     /// Buffer for encoding a reply that must be queued behind earlier ones.
     private var scratch = IOBuffer()
 
@@ -148,7 +145,7 @@ package final class RedisConnection {
     /// Returns false if nothing was parsed, as for a long input. A pipeline is prefetched as its
     /// own batch, because prefetching for many pipelines would overflow the CPU caches.
     package func prepare(
-        _ input: borrowing IOBuffer, node: borrowing Node, output: borrowing IOBuffer,
+        _ input: borrowing IOBuffer, node: Node, output: borrowing IOBuffer,
         into prefetches: inout [RecordStore.Prefetch]
     ) -> Bool {
         guard input.count <= Self.maxPreparedInput, acceptsCommands, deferred.isEmpty,
@@ -161,21 +158,20 @@ package final class RedisConnection {
     }
 
     /// Executes complete commands from `input` until none is left or back-pressure applies.
-    package func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer) {
+    package func receive(_ input: inout IOBuffer, node: Node, output: inout IOBuffer) {
         defer { node.endBatch() }
         (lastInputTime, lastActivityTime) = (node.now, node.now)
         if maxReplySize == .max { maxReplySize = node.context.limits.maxReplySize }
         readTime = coldValueWait.readTime(now: node.now.instant)
         (isThrottled, queue.maxBytes) = (false, 8 * output.highWaterMark)
-        if !hasCaller { openCaller(node: &node) }
+        if !hasCaller { openCaller(node: node) }
         repeat {
-            executeCommands(&input, node: &node, output: &output)
-        } while !deferred.isEmpty && startDeferredCommands(node: &node, output: output)
+            executeCommands(&input, node: node, output: &output)
+        } while !deferred.isEmpty && startDeferredCommands(node: node, output: output)
     }
 
-    private func executeCommands(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer)
-    {
-        guard resumePendingCommand(&input, node: &node, output: &output) else { return }
+    private func executeCommands(_ input: inout IOBuffer, node: Node, output: inout IOBuffer) {
+        guard resumePendingCommand(&input, node: node, output: &output) else { return }
         var ahead = batch.takePrepared(if: acceptsCommands && !output.isBacklogged)
         var batches = 0
         while acceptsCommands, !output.isBacklogged {
@@ -206,9 +202,9 @@ package final class RedisConnection {
                         : !parsedBatch.isExhausted
                 }
                 let isTraced =
-                    node.context.advanceSampleCountdown() && beginSpan(of: parsed, node: &node)
-                execute(parsed, node: &node, output: &output)
-                if isTraced { leaveSpan(node: &node) }
+                    node.context.advanceSampleCountdown() && beginSpan(of: parsed, node: node)
+                execute(parsed, node: node, output: &output)
+                if isTraced { leaveSpan(node: node) }
                 if pendingCommand != nil {
                     // The command must be at the head of the input, also after empty lines.
                     consumed = parsed.end - parsed.command.length
@@ -254,7 +250,7 @@ package final class RedisConnection {
 
     /// Returns true if the batch must wait for cold values, in which case it is discarded and
     /// parsed again later. An inline command never waits, because it cannot be parsed twice.
-    private func startColdValueWait(_ first: UInt8?, _ node: borrowing Node) -> Bool {
+    private func startColdValueWait(_ first: UInt8?, _ node: Node) -> Bool {
         guard first == UInt8(ascii: "*"), coldValueWait.shouldCheck(), mayRunBatch(),
             coldValueWait.begin(
                 node.replica.store.nonResidentValues(of: batch.keyHashes(node)),
@@ -277,7 +273,7 @@ package final class RedisConnection {
     }
 
     private func reject(
-        _ violation: RESPLimitViolation, _ node: borrowing Node, _ output: inout IOBuffer
+        _ violation: RESPLimitViolation, _ node: Node, _ output: inout IOBuffer
     ) {
         guard caller.isAuthenticated else {
             reply(error: "ERR Protocol error: unauthenticated bulk length", &output)
@@ -303,14 +299,14 @@ package final class RedisConnection {
 
     /// Executes a command on the fast path if possible, otherwise through the command table.
     @inline(__always)
-    private func execute(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) {
+    private func execute(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) {
         if !needsGeneralPath, !commandStats.isMonitored, !deferred.hasTransactions,
             caller.isUnrestricted || mayTakeFastPath(parsed),
-            executeFastPath(parsed, node: &node, output: &output)
+            executeFastPath(parsed, node: node, output: &output)
         {
             return
         }
-        executeGeneralPath(parsed, node: &node, output: &output)
+        executeGeneralPath(parsed, node: node, output: &output)
     }
 
     /// Records the start of the command with table index `number`, for INFO and CLIENT LIST.
@@ -324,14 +320,14 @@ package final class RedisConnection {
     }
 
     private func executeGeneralPath(
-        _ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer
+        _ parsed: ParsedCommand, node: Node, output: inout IOBuffer
     ) {
         if replySuppression.isNone {
-            executeGeneralPath(parsed, node: &node, replies: &output)
+            executeGeneralPath(parsed, node: node, replies: &output)
         } else {
             var replies = IOBuffer()
             queue.isSuppressed = true
-            executeGeneralPath(parsed, node: &node, replies: &replies)
+            executeGeneralPath(parsed, node: node, replies: &replies)
             queue.isSuppressed = false
             // CLIENT REPLY ON and RESET end the suppression, so their own replies are sent.
             if replySuppression.isNone { output.append(replies.bytes) }
@@ -344,11 +340,11 @@ package final class RedisConnection {
         if case .nextCommand(isNew: true) = replySuppression {
             replySuppression = .nextCommand(isNew: false)
         }
-        flush(&output, node: &node)
+        flush(&output, node: node)
     }
 
     private func executeGeneralPath(
-        _ parsed: ParsedCommand, node: inout Node, replies output: inout IOBuffer
+        _ parsed: ParsedCommand, node: Node, replies output: inout IOBuffer
     ) {
         let command = parsed.command
         let name = batch[command, 0]
@@ -362,7 +358,7 @@ package final class RedisConnection {
         guard
             caller.isUnrestricted
                 || admit(
-                    known, batch.arguments(of: command), database: database, node: &node,
+                    known, batch.arguments(of: command), database: database, node: node,
                     output: &output)
         else { return }
         if state.multiState != nil, known?.traits.contains(.notQueued) != true {
@@ -388,17 +384,17 @@ package final class RedisConnection {
         }
         recordCall(spec.number)
         if commandStats.isMonitored, !spec.traits.contains(.skipMonitor) {
-            feedMonitors(arguments, to: &node)
+            feedMonitors(arguments, to: node)
         }
         if spec.mayNeedAudit {
-            audit(spec, count: arguments.count, node: &node) { Array(arguments[$0]) }
+            audit(spec, count: arguments.count, node: node) { Array(arguments[$0]) }
         }
         if state.tracking != nil {
             let queued = spec.traits.contains(.runsQueue) ? state.multiState?.commands : nil
             state.tracking?.begin(spec, queued: queued)
         }
         let firstNumber = queue.nextNumber
-        spec.handler(RedisCommandContext(self), arguments, &node, &output)
+        spec.handler(RedisCommandContext(self), arguments, node, &output)
         time(spec, arguments, firstNumber: firstNumber)
         if pendingCommand != nil {
             pendingCommand?.argumentRanges = arguments.savedRanges
@@ -407,9 +403,9 @@ package final class RedisConnection {
     }
 
     /// Sends a command to all clients in MONITOR mode.
-    func feedMonitors(_ arguments: RESPArguments, to node: inout Node) {
+    func feedMonitors(_ arguments: RESPArguments, to node: Node) {
         let (text, clients) = commandStats.monitorLine(arguments, from: self, now: node.now.wall)
-        for client in clients { node.context.effects.append(.monitorLine(text, to: client)) }
+        for client in clients { node.context.perform(.monitorLine(text, to: client)) }
     }
 
     private func unknownCommandError(_ command: RESPCommand) -> String {
@@ -444,7 +440,7 @@ package final class RedisConnection {
 
     /// Stops executing commands, for CLIENT KILL. Replies that are about to arrive are still sent.
     /// A command that is blocked or not fully submitted would never complete, so it is cancelled.
-    package func kill(node: inout Node) {
+    package func kill(node: Node) {
         isClosing = true
         guard isBlocked || isMidCommand else { return }
         (pendingCommand, barrierRequest) = (nil, nil)
@@ -471,21 +467,20 @@ extension RedisConnection {
         /// The command's index in `RESPCommandSpec.table`.
         let number: Int
         let value: UnsafeRawBufferPointer
-        var expiry: WallTime?
+        var expiry: GrepvineTime?
     }
 
     /// Executes a command on the fast path. Returns false, without side effects, if it needs the
     /// general path.
     @inline(__always)
-    func executeFastPath(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool
-    {
+    func executeFastPath(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) -> Bool {
         if parsed.kind == .get, parsed.command.count == 2 {
-            if queue.isEmpty, get(parsed, node: &node, output: &output) { return true }
-            return begin(get: parsed, node: &node)
+            if queue.isEmpty, get(parsed, node: node, output: &output) { return true }
+            return begin(get: parsed, node: node)
         }
-        guard let write = parseFastSet(parsed) else { return submitWrite(parsed, node: &node) }
-        if queue.isEmpty, set(write, parsed, node: &node, output: &output) { return true }
-        return begin(write, parsed, node: &node)
+        guard let write = parseFastSet(parsed) else { return submitWrite(parsed, node: node) }
+        if queue.isEmpty, set(write, parsed, node: node, output: &output) { return true }
+        return begin(write, parsed, node: node)
     }
 
     @inline(__always)
@@ -507,12 +502,12 @@ extension RedisConnection {
     }
 
     /// Converts a TTL argument to an expiry time. Returns nil unless the TTL is a positive integer.
-    private func expiry(_ ttl: UnsafeRawBufferPointer, _ format: ExpiryFormat) -> WallTime? {
+    private func expiry(_ ttl: UnsafeRawBufferPointer, _ format: ExpiryFormat) -> GrepvineTime? {
         format.time(ttl, now: lastInputTime.wall).flatMap { $0 > lastInputTime.wall ? $0 : nil }
     }
 
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
-    private func get(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool {
+    private func get(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) -> Bool {
         let key = batch[parsed.command, 1]
         guard !node.context.redirects(parsed.partition, node.replica) else { return false }
         switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
@@ -531,18 +526,18 @@ extension RedisConnection {
     }
 
     /// Starts a GET that needs other replicas. Returns false if it must take the general path.
-    private func begin(get parsed: ParsedCommand, node: inout Node) -> Bool {
+    private func begin(get parsed: ParsedCommand, node: Node) -> Bool {
         guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
-            let size = beginRead(batch[parsed.command, 1], parsed.hash, node: &node)
+            let size = beginRead(batch[parsed.command, 1], parsed.hash, node: node)
         else { return false }
-        enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
+        enqueue(parsed.command, Self.getNumber, .get, size: size, node: node)
         return true
     }
 
     /// Applies a SET and replies if this node is the key's only owner. Returns false otherwise.
     @inline(__always)
     private func set(
-        _ write: FastSet, _ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer
+        _ write: FastSet, _ parsed: ParsedCommand, node: Node, output: inout IOBuffer
     ) -> Bool {
         switch node.writeLocally(
             batch[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
@@ -558,19 +553,19 @@ extension RedisConnection {
     }
 
     /// Starts a SET that needs other replicas. Returns false if it must take the general path.
-    private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: inout Node) -> Bool {
+    private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: Node) -> Bool {
         guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
             node.begin(
                 setting: batch[parsed.command, 1], parsed.hash, to: write.value,
                 expiry: write.expiry, level: state.writeLevel,
                 RequestID(session: id, number: queue.nextNumber))
         else { return false }
-        enqueue(parsed.command, write.number, .ok, size: write.value.count, node: &node)
+        enqueue(parsed.command, write.number, .ok, size: write.value.count, node: node)
         return true
     }
 
     func enqueue(
-        _ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int, node: inout Node
+        _ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int, node: Node
     ) {
         recordCall(number)
         let timed = CommandLatencyTimer(number, batch.arguments(of: command), at: readTime)
@@ -587,7 +582,7 @@ extension RedisConnection {
     /// - Parameter hashed: The reads whose keys are in `readKeys`. It is advanced as needed.
     private func beginRead(
         _ index: Int, of command: borrowing PendingCommand, _ arguments: RESPArguments,
-        hashed: inout Range<Int>, node: inout Node
+        hashed: inout Range<Int>, node: Node
     ) -> Bool {
         if !hashed.contains(index) {
             hashed = index..<min(command.requestCount, index + CommandBatch.capacity)
@@ -600,7 +595,7 @@ extension RedisConnection {
         {
             projection = read
         }
-        guard let size = beginRead(arguments[index + 1], hash, projection: projection, node: &node)
+        guard let size = beginRead(arguments[index + 1], hash, projection: projection, node: node)
         else { return false }
         queue.append(
             command.format, state.version, isLast: index + 1 == command.requestCount, size: size)
@@ -612,7 +607,7 @@ extension RedisConnection {
     @inline(__always)
     private func beginRead(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, projection: AtomicCommand? = nil,
-        node: inout Node
+        node: Node
     ) -> Int? {
         let size = node.expectedBytes(key, hash)
         guard size < node.context.budget.minLargeSize,
@@ -623,8 +618,7 @@ extension RedisConnection {
         return size
     }
 
-    private func hashKeys(_ reads: Range<Int>, of arguments: RESPArguments, _ node: borrowing Node)
-    {
+    private func hashKeys(_ reads: Range<Int>, of arguments: RESPArguments, _ node: Node) {
         readKeys.removeAll(keepingCapacity: true)
         for index in reads {
             let key = arguments[index + 1]
@@ -684,7 +678,7 @@ extension RedisConnection {
 
     /// Submits a write of one key. Returns false, without side effects, if the command needs the
     /// general path.
-    func submitWrite(_ parsed: ParsedCommand, node: inout Node) -> Bool {
+    func submitWrite(_ parsed: ParsedCommand, node: Node) -> Bool {
         let count = parsed.command.count
         guard caller.isUnrestricted, let write = Self.writeCommands[parsed.name],
             write.arity >= 0 ? count == write.arity : count >= -write.arity, queue.hasCapacity,
@@ -702,10 +696,10 @@ extension RedisConnection {
         case .delete:
             guard count == 2 else { return false }
             let size = node.expectedBytes(arguments[1], parsed.hash)
-            enqueue(parsed.command, write.number, .existingCount, size: size, node: &node)
+            enqueue(parsed.command, write.number, .existingCount, size: size, node: node)
             let isIdle = node.isKeyIdle(arguments[1], for: self.id)
             node.submit(
-                .delete(Key(Array(arguments[1])), state.writeLevel), id,
+                .delete(GrepvineKey(Array(arguments[1])), state.writeLevel), id,
                 as: isIdle ? nil : AtomicCommand([write.name]), isFollowed: false)
             return true
         }
@@ -715,16 +709,16 @@ extension RedisConnection {
         let stored =
             node.isKeyIdle(arguments[1], for: self.id)
             ? node.expectedBytes(arguments[1], parsed.hash) : 0
-        let key = Key(Array(arguments[1]))
+        let key = GrepvineKey(Array(arguments[1]))
         if node.replica.workSize(of: command, on: key) > TimeSlice.quickSize { return false }
         if node.context.slice.isOver, node.replica.mayBeSlow(command, on: key) { return false }
         let format =
             write.kind == .elementRead ? .readCommand(command, of: key) : command.writeFormat
-        enqueue(parsed.command, write.number, format, size: max(command.size, stored), node: &node)
+        enqueue(parsed.command, write.number, format, size: max(command.size, stored), node: node)
         // `isBatching` is not updated for SET.
         let isFollowed = node.isBatching && parsed.kind != .set
         let request = Request.atomic(key, command)
-        waitForZone(after: request, id, node: &node)
+        waitForZone(after: request, id, node: node)
         node.submit(request, id, isFollowed: isFollowed)
         return true
     }
@@ -749,7 +743,7 @@ extension RedisConnection {
     /// Reserves a command's reply and sends as many of its requests as back-pressure allows. Even
     /// immediate responses are delivered later, as effects.
     func submit(
-        _ pendingCommand: PendingCommand, _ arguments: RESPArguments, node: inout Node,
+        _ pendingCommand: PendingCommand, _ arguments: RESPArguments, node: Node,
         output: borrowing IOBuffer
     ) {
         var pendingCommand = pendingCommand
@@ -760,7 +754,7 @@ extension RedisConnection {
         if pendingCommand.isBarrier || deferred.hasTransactions && !pendingCommand.isDeferred {
             pendingCommand.waitsForEarlierCommands = true
         }
-        if !begin(&pendingCommand, arguments, node: &node, output: output) {
+        if !begin(&pendingCommand, arguments, node: node, output: output) {
             self.pendingCommand = pendingCommand
         }
     }
@@ -768,7 +762,7 @@ extension RedisConnection {
     /// Sends the remaining requests of the pending command, if there is one. Returns false if the
     /// connection cannot process further input yet.
     private func resumePendingCommand(
-        _ input: inout IOBuffer, node: inout Node, output: inout IOBuffer
+        _ input: inout IOBuffer, node: Node, output: inout IOBuffer
     )
         -> Bool
     {
@@ -779,7 +773,7 @@ extension RedisConnection {
         let start = UnsafeRawPointer(input.readable.baseAddress!)
         let outer = node.context.enter(submittingSpan)
         let isFullySent = pendingCommand.argumentRanges.withUnsafeBufferPointer { ranges in
-            begin(&pendingCommand, RESPArguments(of: start, ranges), node: &node, output: output)
+            begin(&pendingCommand, RESPArguments(of: start, ranges), node: node, output: output)
         }
         node.context.enter(outer)
         guard isFullySent else {
@@ -792,7 +786,7 @@ extension RedisConnection {
         if case .nextCommand = replySuppression { replySuppression = .none }
         queue.isSuppressed = false
         if !deferredPushes.isEmpty { releasePushes(&output) }
-        flush(&output, node: &node)
+        flush(&output, node: node)
         return !isClosing
     }
 
@@ -800,7 +794,7 @@ extension RedisConnection {
     /// back-pressure applies first. The size of a reply is not limited, but a client that does not
     /// read its output cannot start more requests (rule W6).
     private func begin(
-        _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: inout Node,
+        _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: Node,
         output: borrowing IOBuffer
     ) -> Bool {
         if !holdsChunkedReads, case .readCommand = pendingCommand.format {
@@ -839,18 +833,18 @@ extension RedisConnection {
                 node.context.slice.charge(bytes: length)
             }
             if pendingCommand.isRead, !state.cachesReply,
-                beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: &node)
+                beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: node)
             {
                 continue
             }
             switch pendingCommand.requestKind {
-            case .scan(let keyScan): begin(keyScan, id, node: &node)
+            case .scan(let keyScan): begin(keyScan, id, node: node)
             case .grep(let query, let timeout):
                 queue.append(pendingCommand.format, state.version)
                 node.handle(.request(.grep(query), id, deadline: timeout), at: node.now)
             case .publish(let prefix):
                 let (channel, payload) = (prefix + Array(arguments[1]), Array(arguments[2]))
-                publish(payload, to: channel, pendingCommand.format, node: &node, output: output)
+                publish(payload, to: channel, pendingCommand.format, node: node, output: output)
             case .transaction(let transaction) where pendingCommand.isBarrier:
                 let transaction = onBehalfOfClient(transaction, node)
                 transactions[id.number] = transaction
@@ -861,13 +855,13 @@ extension RedisConnection {
                 add(work, pendingCommand.format, size: transaction.size)
             case .flushDatabase:
                 queue.append(pendingCommand.format, state.version)
-                beginFlush(id, node: &node)
+                beginFlush(id, node: node)
             case .watch:
                 queue.append(
                     pendingCommand.format, state.version,
                     isLast: pendingCommand.sentCount == pendingCommand.requestCount,
                     size: node.expectedBytes(arguments[index + 1]))
-                node.watch(Key(Array(arguments[index + 1])), id)
+                node.watch(GrepvineKey(Array(arguments[index + 1])), id)
             default:
                 var (request, size) = request(pendingCommand.requestKind, index, arguments, node)
                 if case .atomic(let key, let command) = request {
@@ -881,13 +875,13 @@ extension RedisConnection {
                 queue.append(
                     pendingCommand.format, state.version,
                     isLast: pendingCommand.sentCount == pendingCommand.requestCount, size: size)
-                waitForZone(after: request, id, node: &node)
+                waitForZone(after: request, id, node: node)
                 if state.tracking == nil, let command = pendingCommand.atomicForm(arguments) {
                     node.submit(request, id, as: command, isFollowed: false)
                     if !node.isBatching { node.endBatch() }
                     continue
                 }
-                if state.tracking != nil { request = tracked(request, id, node: &node) }
+                if state.tracking != nil { request = tracked(request, id, node: node) }
                 node.handle(.request(request, id, deadline: nil), at: node.now)
             }
         }
@@ -906,11 +900,11 @@ extension RedisConnection {
 
     /// Returns whether a command accesses one small value, so that it needs no `TimeSlice`.
     private func isQuick(
-        _ command: PendingCommand, _ arguments: RESPArguments, _ node: borrowing Node
+        _ command: PendingCommand, _ arguments: RESPArguments, _ node: Node
     ) -> Bool {
         switch command.requestKind {
         case .atomic(let atomic, let key):
-            return !node.replica.mayBeSlow(atomic, on: Key(Array(arguments[key])))
+            return !node.replica.mayBeSlow(atomic, on: GrepvineKey(Array(arguments[key])))
         case .set(let options): return arguments[options.valueIndex].count <= TimeSlice.quickSize
         case .get where command.requestCount == 1:
             return node.expectedBytes(arguments[1]) <= TimeSlice.quickSize
@@ -918,12 +912,12 @@ extension RedisConnection {
         }
     }
 
-    private func writesAtLocalQuorum(_ node: borrowing Node) -> Bool {
+    private func writesAtLocalQuorum(_ node: Node) -> Bool {
         state.writeLevel ?? node.context.configuration.writeConsistency == .localQuorum
     }
 
     /// Makes an atomic command at LOCAL_QUORUM visible to the connection's next read (rule R4).
-    func waitForZone(after request: Request, _ id: RequestID, node: inout Node) {
+    func waitForZone(after request: Request, _ id: RequestID, node: Node) {
         guard writesAtLocalQuorum(node), case .atomic(let key, let command) = request,
             command.mayWrite
         else { return }
@@ -931,7 +925,7 @@ extension RedisConnection {
     }
 
     /// Returns the transaction with the client's rights, its level and its tracking of keys.
-    func onBehalfOfClient(_ transaction: Transaction, _ node: borrowing Node) -> Transaction {
+    func onBehalfOfClient(_ transaction: Transaction, _ node: Node) -> Transaction {
         var transaction = transaction
         transaction.waitsForZone = writesAtLocalQuorum(node)
         transaction.permissions = TransactionPermissions(
@@ -946,7 +940,7 @@ extension RedisConnection {
     /// hold while in flight.
     private func request(
         _ requestKind: PendingCommand.RequestKind, _ index: Int, _ arguments: RESPArguments,
-        _ node: borrowing Node
+        _ node: Node
     ) -> (Request, Int) {
         switch requestKind {
         case .atomic(let atomicCommand, let position):
@@ -955,21 +949,23 @@ extension RedisConnection {
             let value = arguments[options.valueIndex]
             return (
                 .set(
-                    Key(Array(arguments[1])), value: Array(value), .bytes, options.expiration,
+                    GrepvineKey(Array(arguments[1])), value: Array(value), .bytes,
+                    options.expiration,
                     state.writeLevel), value.count
             )
         case .setPair:
             let value = arguments[index * 2 + 2]
             return (
                 .set(
-                    Key(Array(arguments[index * 2 + 1])), value: Array(value), .bytes, .never,
+                    GrepvineKey(Array(arguments[index * 2 + 1])), value: Array(value), .bytes,
+                    .never,
                     state.writeLevel), value.count
             )
         case .flush, .flushDatabase, .watch, .transaction, .scan, .grep, .publish:
             return (.flush, 0)
         case .get, .delete: break
         }
-        let key = Key(Array(arguments[index + 1]))
+        let key = GrepvineKey(Array(arguments[index + 1]))
         let size = node.expectedBytes(arguments[index + 1])
         switch requestKind {
         case .delete: return (.delete(key, state.writeLevel), size)
@@ -978,13 +974,13 @@ extension RedisConnection {
     }
 
     private func atomicRequest(
-        _ atomicCommand: AtomicCommand, on key: UnsafeRawBufferPointer, _ node: borrowing Node
+        _ atomicCommand: AtomicCommand, on key: UnsafeRawBufferPointer, _ node: Node
     ) -> (Request, Int) {
         // Estimate the bytes held in flight, for back-pressure. A command queued behind others on
         // the same key is batched with them, so the stored value's size is not counted again.
         let startsImmediately = node.isKeyIdle(key, for: id)
         return (
-            .atomic(Key(Array(key)), atomicCommand),
+            .atomic(GrepvineKey(Array(key)), atomicCommand),
             startsImmediately
                 ? max(atomicCommand.size, node.expectedBytes(key)) : atomicCommand.size
         )
@@ -992,24 +988,24 @@ extension RedisConnection {
 
     /// Starts a key scan or count. SCAN fetches one page; the other commands collect pages as
     /// needed.
-    private func begin(_ keyScan: KeyScan, _ request: RequestID, node: inout Node) {
+    private func begin(_ keyScan: KeyScan, _ request: RequestID, node: Node) {
         queue.append(keyScan.format, state.version)
         if let collector = KeyCollector(keyScan) {
             let limit = collector.isScopedPage ? KeyScan.keysPerPage : keyScan.limit
-            return requestPage(for: collector, from: keyScan.cursor, limit: limit, request, &node)
+            return requestPage(for: collector, from: keyScan.cursor, limit: limit, request, node)
         }
         if case .keyCount = keyScan.format {
-            return node.keyspaceQueries.count(request, &node.context, node.replica)
+            return node.keyspaceQueries.count(request, node.context, node.replica)
         }
         node.keyspaceQueries.scan(
             from: keyScan.cursor, limit: keyScan.limit, kind: keyScan.filter.kind,
-            prefixes: keyScan.filter.prefixes, coversMoved: true, request, &node.context,
+            prefixes: keyScan.filter.prefixes, coversMoved: true, request, node.context,
             node.replica)
     }
 
     private func requestPage(
         for collector: KeyCollector, from cursor: UInt64, limit: Int = KeyScan.keysPerPage,
-        _ request: RequestID, _ node: inout Node
+        _ request: RequestID, _ node: Node
     ) {
         keyCollectors[request.number] = collector
         if case .listing(let selection) = collector.goal {
@@ -1019,12 +1015,12 @@ extension RedisConnection {
             from: cursor, limit: limit, kind: collector.filter.kind,
             prefixes: collector.prefixes, coversMoved: collector.isScopedPage,
             isSinglePartition: collector.isScopedPage, request,
-            &node.context, node.replica)
+            node.context, node.replica)
     }
 
     /// Adds a page of keys to the scan of request `number`. Returns true if the request needs
     /// another page or resumes its transaction; otherwise `page` holds the final result.
-    private func collect(_ page: inout KeyspaceQueryResult, _ number: UInt64, node: inout Node)
+    private func collect(_ page: inout KeyspaceQueryResult, _ number: UInt64, node: Node)
         -> Bool
     {
         guard var collector = keyCollectors.removeValue(forKey: number) else { return false }
@@ -1036,7 +1032,7 @@ extension RedisConnection {
             if case .listing(let selection) = collector.goal, var transaction = transactions[number]
             {
                 guard !collector.isFull else {
-                    node.context.effects.append(
+                    node.context.perform(
                         .reply(.failure(KeyCollector.replyTooLarge), request))
                     return true
                 }
@@ -1048,7 +1044,7 @@ extension RedisConnection {
             page.keys = collector.keys
             if case .randomKey = collector.goal, !page.keys.isEmpty {
                 let position =
-                    node.keyspaceQueries.randomNumber(&node.context) % UInt64(page.keys.count)
+                    node.keyspaceQueries.randomNumber(node.context) % UInt64(page.keys.count)
                 page.keys = [page.keys[Int(position)]]
             }
             page.count =
@@ -1060,19 +1056,19 @@ extension RedisConnection {
             collector.footprint, for: holder,
             then: .effect(.keys(KeyspaceQueryResult(cursor: page.cursor), request)))
         keyCollectors[number] = collector
-        if !collector.isWaiting { requestPage(for: collector, from: page.cursor, request, &node) }
+        if !collector.isWaiting { requestPage(for: collector, from: page.cursor, request, node) }
         return true
     }
 
     /// Lists keys on behalf of a transaction, which is rerun when the listing is complete.
-    package func scanKeys(_ selection: KeySelection, for number: UInt64, node: inout Node) {
+    package func scanKeys(_ selection: KeySelection, for number: UInt64, node: Node) {
         let collector = KeyCollector(KeyFilter(selection), goal: .listing(selection))
-        requestPage(for: collector, from: 0, RequestID(session: id, number: number), &node)
+        requestPage(for: collector, from: 0, RequestID(session: id, number: number), node)
     }
 
     /// Retries a read as an atomic command if it needs chunks that `entry` does not contain, as
     /// happens just after a collection was split into chunks. Returns true if it retried.
-    private func retryIfChunked(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
+    private func retryIfChunked(of entry: GrepvineEntry, _ number: UInt64, node: Node) -> Bool {
         var retry: Request?
         if let (atomicCommand, key) = queue.pendingRead(number) {
             var value: StoredValue? = StoredValue(entry)
@@ -1094,7 +1090,7 @@ extension RedisConnection {
     /// Buffers a batch of grep hits and requests the next one, until the summary arrives. Cancels
     /// the search if the buffer is full.
     private func collect(
-        _ batch: GrepBatch, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        _ batch: GrepBatch, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard let grep = queue.pendingGrep(number) else { return }
         let (before, wasTruncated) = (grep.size, grep.isTruncated)
@@ -1109,7 +1105,7 @@ extension RedisConnection {
             }
             grepBytes += grep.size
             _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
-            return flush(&output, node: &node)
+            return flush(&output, node: node)
         }
         if !batch.hits.isEmpty {
             node.greps.streams[batch.stream]?.collectedBytes = max(grep.size, grep.hits.memory)
@@ -1147,7 +1143,7 @@ extension RedisConnection {
 
     /// Publishes a message after the earlier commands, as part of their pipeline if they have one.
     private func publish(
-        _ payload: [UInt8], to channel: [UInt8], _ format: ReplyFormat, node: inout Node,
+        _ payload: [UInt8], to channel: [UInt8], _ format: ReplyFormat, node: Node,
         output: borrowing IOBuffer
     ) {
         let size = channel.count + payload.count
@@ -1156,12 +1152,12 @@ extension RedisConnection {
             return add(.transaction(Transaction(.command(command))), format, size: size)
         }
         add(.publish(channel: channel, payload: payload), format, size: size)
-        _ = startDeferredCommands(node: &node, output: output)
+        _ = startDeferredCommands(node: node, output: output)
     }
 
     /// Starts the commands whose turn has come. Returns true if it has sent the last of them, so
     /// that any command may follow.
-    private func startDeferredCommands(node: inout Node, output: borrowing IOBuffer) -> Bool {
+    private func startDeferredCommands(node: Node, output: borrowing IOBuffer) -> Bool {
         while !isClosing, !output.isBacklogged, deferred.isReady(queue) {
             guard node.canAcceptRequests, !node.pubSub.isBacklogged, !node.context.slice.isOver
             else {
@@ -1174,7 +1170,7 @@ extension RedisConnection {
             defer { node.context.enter(outer) }
             switch work {
             case .publish(let channel, let payload):
-                node.pubSub.publish(payload, to: channel, request, &node.context)
+                node.pubSub.publish(payload, to: channel, request, node.context)
                 if deferred.isEmpty { return true }
             case .transaction(let transaction):
                 transactions[number] = transaction
@@ -1182,7 +1178,7 @@ extension RedisConnection {
                     node.run(transaction, request)
                     continue
                 }
-                waitForZone(after: script, request, node: &node)
+                waitForZone(after: script, request, node: node)
                 node.submit(script, request, isFollowed: false)
             }
         }
@@ -1190,7 +1186,7 @@ extension RedisConnection {
     }
 
     private func finishDeferredCommands(
-        with response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        with response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         if case .atomic(.error(_, .needsTransaction), _) = response,
             let script = transactions[number]
@@ -1199,10 +1195,10 @@ extension RedisConnection {
         }
         transactions[number] = nil
         for (number, response) in deferred.finish(with: response)
-        where !finishExec(response, number, node: &node, output: &output) {
+        where !finishExec(response, number, node: node, output: &output) {
             _ = queue.receive(.response(response), size: response.valueBytes, number)
         }
-        flush(&output, node: &node)
+        flush(&output, node: node)
     }
 }
 
@@ -1214,9 +1210,10 @@ extension Transaction {
     /// script that needs more than the key.
     fileprivate var asAtomicCommand: Request? {
         guard case .script(let text, let keys, let arguments) = body, pipeline.isEmpty,
-            keys.count == 1, database == 0, !isReadOnly, permissions == nil, Key.isValid(keys[0])
+            keys.count == 1, database == 0, !isReadOnly, permissions == nil,
+            GrepvineKey.isValid(keys[0])
         else { return nil }
-        return .atomic(Key(keys[0]), AtomicCommand([Self.evalName, text] + arguments))
+        return .atomic(GrepvineKey(keys[0]), AtomicCommand([Self.evalName, text] + arguments))
     }
 }
 
@@ -1242,20 +1239,20 @@ extension RedisConnection {
     /// Handles the node's response to request `number`, then writes every reply that is complete
     /// and next in order.
     package func deliver(
-        _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        _ response: Response, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         var size = 0
         lastActivityTime = node.now
-        if ownWrites.hasInFlight { finishOwnWrite(response, number, node: &node) }
+        if ownWrites.hasInFlight { finishOwnWrite(response, number, node: node) }
         defer { if !deferredPushes.isEmpty { releasePushes(&output) } }
         if let login = pendingLogin, login.number == number {
-            return finish(login, response, node: &node, output: &output)
+            return finish(login, response, node: node, output: &output)
         }
         switch response {
         case .hits(let batch):
-            return collect(batch, number, node: &node, output: &output)
+            return collect(batch, number, node: node, output: &output)
         case .entry(let entry?) where entry.contentType.isChunked:
-            if retryIfChunked(of: entry, number, node: &node) { return }
+            if retryIfChunked(of: entry, number, node: node) { return }
         case .entry, .atomic: size = response.valueBytes
         case .failure:
             pendingCommand?.recordFailure(number)
@@ -1265,37 +1262,38 @@ extension RedisConnection {
         default: break
         }
         if deferred.running == number {
-            return finishDeferredCommands(with: response, number, node: &node, output: &output)
+            return finishDeferredCommands(with: response, number, node: node, output: &output)
         }
-        if databaseFlush?.number == number { return continueFlush(after: response, node: &node) }
+        if databaseFlush?.number == number { return continueFlush(after: response, node: node) }
         if !transactions.isEmpty {
             transactions[number] = nil
-            if finishExec(response, number, node: &node, output: &output) { return }
+            if finishExec(response, number, node: node, output: &output) { return }
         }
         guard queue.receive(.response(response), size: size, number) else { return }
-        flush(&output, node: &node)
+        flush(&output, node: node)
     }
 
     package func deliver(
-        _ page: KeyspaceQueryResult, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        _ page: KeyspaceQueryResult, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
-        if databaseFlush?.number == number { return continueFlush(with: page, node: &node) }
+        if databaseFlush?.number == number { return continueFlush(with: page, node: node) }
         var page = page
-        if collect(&page, number, node: &node) { return }
+        if collect(&page, number, node: node) { return }
         let size = page.keys.reduce(0) { $0 + $1.bytes.count }
         let isTooLong = page.count == KeyspaceQueryResult.rejected.count
         let result: ReplyQueue.PartResult =
             isTooLong ? .response(.failure(KeyCollector.replyTooLarge)) : .page(page)
         guard queue.receive(result, size: size, number) else { return }
-        flush(&output, node: &node)
+        flush(&output, node: node)
     }
 
-    private static let written = Response.written(WriteReceipt(version: .zero, acks: 0, owners: 0))
+    private static let written = Response.written(
+        GrepvineWriteReceipt(version: .zero, acks: 0, owners: 0))
 
     /// Handles the result of a fast-path read or SET. If the command is the oldest one, as it
     /// usually is, the reply is written directly.
     package func deliver(
-        _ reply: FastPathReplies.Reply, of replies: borrowing FastPathReplies, node: inout Node,
+        _ reply: FastPathReplies.Reply, of replies: borrowing FastPathReplies, node: Node,
         output: inout IOBuffer
     ) {
         lastActivityTime = node.now
@@ -1310,7 +1308,7 @@ extension RedisConnection {
                 } else {
                     queue.receive(record: record, reply.number)
                 }
-            if isReceived, queue.isReady { flush(&output, node: &node) }
+            if isReceived, queue.isReady { flush(&output, node: node) }
             return
         }
         let start = output.count
@@ -1323,15 +1321,15 @@ extension RedisConnection {
         if let command { recordReply(command) }
         endSpans()
         if queue.isReady || pendingCommand != nil || barrierRequest != nil {
-            flush(&output, node: &node)
+            flush(&output, node: node)
         }
     }
 
     package func deliver(
-        _ text: String, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        _ text: String, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard queue.receive(.text(text), size: text.utf8.count, number) else { return }
-        flush(&output, node: &node)
+        flush(&output, node: node)
     }
 
     /// A subscriber is disconnected when its output buffer reaches this many bytes, as in Redis.
@@ -1409,15 +1407,15 @@ extension RedisConnection {
 
     /// Writes the replies of completed commands in order, stopping at the first command that is
     /// still waiting.
-    func flush(_ output: inout IOBuffer, node: inout Node) {
+    func flush(_ output: inout IOBuffer, node: Node) {
         while queue.sharedBytes == 0 || queue.writeSharedPayload(to: &output),
             let count = queue.oldestCompletePartCount()
         {
             if queue[0].isSuppressed {
                 var discarded = IOBuffer()
-                guard writeReply(count, to: &discarded, node: &node) else { return }
+                guard writeReply(count, to: &discarded, node: node) else { return }
             } else {
-                guard writeReply(count, to: &output, node: &node) else { return }
+                guard writeReply(count, to: &output, node: node) else { return }
             }
             if let command = queue[count - 1].command { recordReply(command) }
             queue.remove(count)
@@ -1427,14 +1425,14 @@ extension RedisConnection {
         if queue.isEmpty { barrierRequest = nil }
         let count = queue.partialPartCount
         guard count > 0, pendingCommand != nil,
-            consumeParts(count, isComplete: false, to: &output, node: &node)
+            consumeParts(count, isComplete: false, to: &output, node: node)
         else { return }
         queue.remove(count)
     }
 
     /// Writes the reply to the oldest command from the results of its `count` queued requests.
     /// Returns false if a failure aborted a partly written reply.
-    private func writeReply(_ count: Int, to output: inout IOBuffer, node: inout Node) -> Bool {
+    private func writeReply(_ count: Int, to output: inout IOBuffer, node: Node) -> Bool {
         let start = output.count
         if count == 1, multiKeyResult.parts == 0 {
             if case .fetched = queue[0].result {
@@ -1445,7 +1443,7 @@ extension RedisConnection {
                 append(queue[0], to: &output)
             }
         } else {
-            guard consumeParts(count, isComplete: true, to: &output, node: &node) else {
+            guard consumeParts(count, isComplete: true, to: &output, node: node) else {
                 return false
             }
             multiKeyResult = MultiKeyResult()
@@ -1478,7 +1476,7 @@ extension RedisConnection {
     /// even before the command is complete. Returns false if a key failed after part of the reply
     /// was written.
     private func consumeParts(
-        _ count: Int, isComplete: Bool, to output: inout IOBuffer, node: inout Node
+        _ count: Int, isComplete: Bool, to output: inout IOBuffer, node: Node
     ) -> Bool {
         let hasSentHeader = multiKeyResult.parts > 0 && multiKeyResult.failure == nil
         for position in 0..<count { multiKeyResult.add(queue[position].result) }
@@ -1489,7 +1487,7 @@ extension RedisConnection {
         }
         if let failure = multiKeyResult.failure {
             if hasSentHeader {
-                abortReply(failure, node: &node)
+                abortReply(failure, node: node)
             } else if isComplete {
                 writeCombinedReply(&output)
             }
@@ -1526,7 +1524,7 @@ extension RedisConnection {
 
     /// Closes the connection after a failure in a partly written reply. RESP has no other way to
     /// signal the error.
-    private func abortReply(_ failure: Failure, node: inout Node) {
+    private func abortReply(_ failure: GrepvineFailure, node: Node) {
         node.context.warn(
             "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
         (pendingCommand, deferred) = (nil, DeferredCommands())
@@ -1547,9 +1545,9 @@ extension RedisConnection {
 
     /// Moves shared messages from the reply queue to the output, which the client has emptied.
     /// Returns whether there is new output.
-    package func refill(_ output: inout IOBuffer, node: inout Node) -> Bool {
+    package func refill(_ output: inout IOBuffer, node: Node) -> Bool {
         guard queue.sharedBytes > 0 else { return false }
-        flush(&output, node: &node)
+        flush(&output, node: node)
         return !output.isEmpty
     }
 

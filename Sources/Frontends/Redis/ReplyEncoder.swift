@@ -146,7 +146,9 @@ struct ReplyEncoder {
         }
     }
 
-    private func append(_ receipt: WriteReceipt, _ format: ReplyFormat, to output: inout IOBuffer) {
+    private func append(
+        _ receipt: GrepvineWriteReceipt, _ format: ReplyFormat, to output: inout IOBuffer
+    ) {
         switch format {
         case .ok: output.appendOK()
         default: output.appendInteger(receipt.existed ? 1 : 0)
@@ -216,19 +218,19 @@ extension CommandDefinition {
 /// A borrowed view of the value that a read has returned, in a record or in an `Entry`.
 struct FetchedValue {
     let bytes: UnsafeRawBufferPointer
-    let contentType: ContentType
+    let contentType: GrepvineContentType
     /// The expiry of the record, which for a hash can be earlier than that of the key.
-    let recordExpiry: WallTime?
+    let recordExpiry: GrepvineTime?
 
     init(_ record: RecordView) {
         (bytes, contentType, recordExpiry) = (record.value, record.contentType, record.expiry)
     }
 
-    private init(_ bytes: UnsafeRawBufferPointer, of entry: Entry) {
+    private init(_ bytes: UnsafeRawBufferPointer, of entry: GrepvineEntry) {
         (self.bytes, contentType, recordExpiry) = (bytes, entry.contentType, entry.expiry)
     }
 
-    static func with(_ entry: Entry?, _ body: (FetchedValue?) -> Void) {
+    static func with(_ entry: GrepvineEntry?, _ body: (FetchedValue?) -> Void) {
         guard let entry else { return body(nil) }
         entry.value.withUnsafeBytes { body(FetchedValue($0, of: entry)) }
     }
@@ -237,7 +239,7 @@ struct FetchedValue {
         StoredValue(recordBytes: Array(bytes), contentType, recordExpiry: recordExpiry)
     }
 
-    var keyExpiry: WallTime? { contentType == .hash ? stored.expiry : recordExpiry }
+    var keyExpiry: GrepvineTime? { contentType == .hash ? stored.expiry : recordExpiry }
 }
 
 /// Encodes the replies of commands that only read one value.

@@ -182,7 +182,8 @@ struct ReplyQueue {
         guard let record else { return receive(.fetched(offset: nil), number) }
         let size = record.valueLength
         guard records.count + record.size <= Self.maxRecordBytes else {
-            return receive(.response(.entry(Entry(record, mayBeStale: false))), size: size, number)
+            return receive(
+                .response(.entry(GrepvineEntry(record, mayBeStale: false))), size: size, number)
         }
         guard receive(.fetched(offset: Int32(records.count)), size: size, number) else {
             return false
@@ -251,7 +252,7 @@ struct ReplyQueue {
 
     /// Returns the read-only command and its key if request `number` is fetching the value on which
     /// that command will be evaluated.
-    func pendingRead(_ number: UInt64) -> (operation: AtomicCommand, key: Key)? {
+    func pendingRead(_ number: UInt64) -> (operation: AtomicCommand, key: GrepvineKey)? {
         guard let index = index(of: number),
             case .readCommand(let operation, let key) = parts[index].format
         else { return nil }
@@ -337,7 +338,7 @@ enum ReplyFormat {
     case ttl(milliseconds: Bool)
     case expiryTime(milliseconds: Bool)
     /// The result of evaluating a read-only command on the fetched value.
-    indirect case readCommand(AtomicCommand, of: Key)
+    indirect case readCommand(AtomicCommand, of: GrepvineKey)
     /// A `CommandReply`, encoded as it is.
     case commandReply
     /// Like `commandReply`, but null is encoded as a null array, as for EXEC and BLPOP.

@@ -9,7 +9,7 @@ package struct MembershipUpdate: Hashable, Sendable {
     package var id: NodeID
     /// The member's name. Name and address do not change within a boot epoch.
     package var name: String
-    package var address: Address
+    package var address: GrepvineAddress
     package var state: MemberState
     /// The nodes that failed to reach the member, at most `GossipLimit.maxAccusers`. Empty unless
     /// the member is suspect.
@@ -17,7 +17,8 @@ package struct MembershipUpdate: Hashable, Sendable {
     package var versionedMetadata: VersionedMetadata?
 
     package init(
-        id: NodeID, name: String, address: Address, state: MemberState, accusers: [NodeID] = [],
+        id: NodeID, name: String, address: GrepvineAddress, state: MemberState,
+        accusers: [NodeID] = [],
         versionedMetadata: VersionedMetadata? = nil
     ) {
         self.id = id
@@ -52,7 +53,7 @@ package struct MembershipUpdate: Hashable, Sendable {
 
     package init?(from reader: inout ByteReader) {
         guard let flags = reader.readUInt8(),
-            let liveness = MemberStatus.Liveness(rank: flags & ~Self.metadataFlag),
+            let liveness = GrepvineMember.Liveness(rank: flags & ~Self.metadataFlag),
             let id = reader.readNodeID(),
             let bootEpoch = reader.readCounter(), let incarnation = reader.readCounter(),
             let name = reader.readText(limit: GossipLimit.maxMemberNameLength),
@@ -61,7 +62,7 @@ package struct MembershipUpdate: Hashable, Sendable {
             let accusers = liveness == .suspect ? Self.readAccusers(&reader) : []
         else { return nil }
         self.init(
-            id: id, name: name, address: Address(host: host, port: port),
+            id: id, name: name, address: GrepvineAddress(host: host, port: port),
             state: MemberState(bootEpoch: bootEpoch, incarnation: incarnation, liveness: liveness),
             accusers: accusers)
         guard flags & Self.metadataFlag != 0 else { return }

@@ -23,7 +23,7 @@ struct ProbeTracker: Sendable {
     /// A ping sent on behalf of `origin`, which expects a reply with `originNonce`.
     struct Relay: Sendable {
         let nonce: UInt64
-        let origin: Address
+        let origin: GrepvineAddress
         let originNonce: UInt64
         /// The maximum size in bytes of a reply to the member that requested this indirect probe.
         let limit: Int

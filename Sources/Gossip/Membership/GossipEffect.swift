@@ -2,12 +2,12 @@ package import GrepvineDistCore
 
 /// An action that `Membership` asks its caller to perform. Effects must be performed in order.
 package enum GossipEffect: Hashable, Sendable {
-    case send([UInt8], to: Address)
+    case send([UInt8], to: GrepvineAddress)
     /// Send the bytes over the TCP stream to a member, if one is open. The receiver passes them to
     /// `Membership.receive(stream:)`.
     case stream([UInt8], to: NodeID)
     /// Resolve a seed hostname and pass all its addresses to `Membership.resolved`.
-    case resolve(Address)
+    case resolve(GrepvineAddress)
     case changed(MemberEvent)
     /// A datagram or update was rejected. The caller logs this with rate limiting.
     case rejected(GossipRejection)
@@ -17,7 +17,7 @@ package enum GossipEffect: Hashable, Sendable {
     case broadcast(GossipBroadcast)
     /// Another process at this address has the same node id and takes precedence. This process must
     /// stop.
-    case displaced(by: Address)
+    case displaced(by: GrepvineAddress)
 }
 
 /// A change in this node's view of another member, with the member's new state.
@@ -42,16 +42,16 @@ package struct MemberEvent: Hashable, Sendable {
 
 /// The reason why a gossip datagram or membership update was rejected.
 package enum GossipRejection: Hashable, Sendable {
-    case wrongCluster(mine: String, theirs: String, from: Address)
+    case wrongCluster(mine: String, theirs: String, from: GrepvineAddress)
     /// Another process at `address` is using this node's id.
-    case duplicateID(NodeID, address: Address)
-    case unsupportedFormat(UInt8, from: Address)
-    case undecodable(from: Address)
+    case duplicateID(NodeID, address: GrepvineAddress)
+    case unsupportedFormat(UInt8, from: GrepvineAddress)
+    case undecodable(from: GrepvineAddress)
     /// The update's incarnation is higher than refutations could have raised it, or its boot epoch
     /// is implausibly far in the future.
-    case implausible(NodeID, incarnation: UInt64, from: Address)
+    case implausible(NodeID, incarnation: UInt64, from: GrepvineAddress)
     /// The member table is full.
-    case tableFull(NodeID, from: Address)
+    case tableFull(NodeID, from: GrepvineAddress)
 }
 
 /// A read-only snapshot of one member as this node sees it.
@@ -59,10 +59,10 @@ package struct MemberSnapshot: Hashable, Sendable {
     package var id: NodeID
     package var name: String
     /// The member's advertised address, for RPC over TCP and gossip over UDP.
-    package var address: Address
+    package var address: GrepvineAddress
     package var bootEpoch: UInt64
     package var incarnation: UInt64
-    package var liveness: MemberStatus.Liveness
+    package var liveness: GrepvineMember.Liveness
     /// When this node last saw the member's liveness change.
     package var since: Instant
     package var metadata: MemberMetadata

@@ -4,7 +4,7 @@ import GrepvineDistCore
 struct MemberRecord: Sendable {
     let id: NodeID
     var name: String
-    var address: Address
+    var address: GrepvineAddress
     var state: MemberState
     var versionedMetadata: VersionedMetadata
     var suspicion: Suspicion?
@@ -16,7 +16,7 @@ struct MemberRecord: Sendable {
     var roundTrip: Duration?
     /// The source address of the last direct ack. Only this address may be sent replies that are
     /// larger than its requests (rule S6).
-    var verifiedAddress: Address?
+    var verifiedAddress: GrepvineAddress?
     /// The backoff between probes while the member is dead (rule S3).
     var retry: RetrySchedule
     /// Whether the member is in the topology, and so is never removed from the table.
@@ -32,7 +32,7 @@ struct MemberRecord: Sendable {
         self.retry = retry
     }
 
-    var liveness: MemberStatus.Liveness { state.liveness }
+    var liveness: GrepvineMember.Liveness { state.liveness }
 
     /// The member's contribution to the table digest. Dead and departed members contribute 0, so a
     /// node that has removed them agrees with one that still lists them.
@@ -102,7 +102,7 @@ extension MemberRecord {
     }
 
     private static func event(
-        from old: MemberStatus.Liveness, to new: MemberStatus.Liveness, _ isNewBoot: Bool
+        from old: GrepvineMember.Liveness, to new: GrepvineMember.Liveness, _ isNewBoot: Bool
     ) -> MemberEvent.Kind? {
         switch new {
         case .alive: isNewBoot ? .restarted : old == .alive ? nil : .recovered
@@ -136,7 +136,7 @@ struct MemberTable: Sendable {
 
     subscript(id: NodeID) -> MemberRecord? { index(of: id).map { peers[$0] } }
 
-    func liveness(of id: NodeID) -> MemberStatus.Liveness? {
+    func liveness(of id: NodeID) -> GrepvineMember.Liveness? {
         index(of: id).map { peers[$0].liveness }
     }
 
@@ -177,7 +177,7 @@ struct MemberTable: Sendable {
     }
 
     private mutating func count(
-        _ contribution: UInt64, _ liveness: MemberStatus.Liveness, _ sign: Int
+        _ contribution: UInt64, _ liveness: GrepvineMember.Liveness, _ sign: Int
     ) {
         digest = sign > 0 ? digest &+ contribution : digest &- contribution
         if liveness.isLive { liveCount += sign }

@@ -65,9 +65,9 @@ package struct Membership: Sendable {
     /// address is ignored in `seeds`. `seed` initialises the random number generator. If
     /// `isEncrypted` is true, the caller must encrypt the datagrams of `GossipEffect.send`.
     package init(
-        identity: MemberIdentity, name: String, address: Address, cluster: String,
+        identity: MemberIdentity, name: String, address: GrepvineAddress, cluster: String,
         metadata: MemberMetadata,
-        configuration: GossipConfiguration, seeds: [Address], seed: UInt64,
+        configuration: GossipConfiguration, seeds: [GrepvineAddress], seed: UInt64,
         isEncrypted: Bool = false
     ) {
         precondition(
@@ -818,7 +818,7 @@ package struct Membership: Sendable {
     }
 
     private mutating func handleLivenessChange(
-        _ index: Int, changedFrom old: MemberStatus.Liveness, now: Instant
+        _ index: Int, changedFrom old: GrepvineMember.Liveness, now: Instant
     ) {
         let peer = table.peers[index]
         guard peer.liveness != old else { return }
@@ -932,7 +932,7 @@ package struct Membership: Sendable {
     /// Handles one raw datagram from the socket. Safe for arbitrary input: malformed bytes are
     /// counted and rejected.
     package mutating func receive(
-        _ bytes: ArraySlice<UInt8>, from source: Address, now: Instant,
+        _ bytes: ArraySlice<UInt8>, from source: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
         guard hasStarted else { return }
@@ -956,7 +956,8 @@ package struct Membership: Sendable {
     }
 
     package mutating func receive(
-        _ bytes: [UInt8], from source: Address, now: Instant, into effects: inout [GossipEffect]
+        _ bytes: [UInt8], from source: GrepvineAddress, now: Instant,
+        into effects: inout [GossipEffect]
     ) {
         receive(bytes[...], from: source, now: now, into: &effects)
     }
@@ -964,7 +965,7 @@ package struct Membership: Sendable {
     /// Reports a datagram from another cluster and sends a rejection so that the sender can log it
     /// too. A rejection is never replied to, and is never larger than the datagram that caused it.
     private mutating func rejectOtherCluster(
-        _ theirs: String, _ body: ArraySlice<UInt8>, size: Int, from source: Address,
+        _ theirs: String, _ body: ArraySlice<UInt8>, size: Int, from source: GrepvineAddress,
         into effects: inout [GossipEffect]
     ) {
         statistics.wrongCluster += 1
@@ -1032,7 +1033,7 @@ package struct Membership: Sendable {
     /// Handles a datagram that the caller has already decrypted. `size` is its size on the wire,
     /// which limits any reply to an unverified source (rule S6).
     package mutating func receive(
-        _ datagram: GossipDatagram, size: Int, from source: Address, now: Instant,
+        _ datagram: GossipDatagram, size: Int, from source: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
         guard hasStarted else { return }
@@ -1060,7 +1061,7 @@ package struct Membership: Sendable {
 
     /// Wraps a body in the envelope and sends it, unless the datagram would exceed `limit` bytes.
     private mutating func sendBody(
-        _ body: ByteWriter, _ message: GossipMessage, to address: Address, limit: Int,
+        _ body: ByteWriter, _ message: GossipMessage, to address: GrepvineAddress, limit: Int,
         into effects: inout [GossipEffect]
     ) {
         guard body.bytes.count + envelope.overhead <= limit else { return }
@@ -1068,7 +1069,7 @@ package struct Membership: Sendable {
     }
 
     private mutating func emit(
-        _ datagram: [UInt8], _ message: GossipMessage, to address: Address, limit: Int,
+        _ datagram: [UInt8], _ message: GossipMessage, to address: GrepvineAddress, limit: Int,
         into effects: inout [GossipEffect]
     ) {
         guard datagram.count <= limit else { return }
@@ -1082,7 +1083,7 @@ package struct Membership: Sendable {
     /// A quarter of the packet is reserved for user broadcasts if any are queued. Membership
     /// updates get the rest, and broadcasts may use any space that updates leave (rule S5).
     mutating func send(
-        _ message: GossipMessage, to address: Address, about receiver: NodeID, limit: Int,
+        _ message: GossipMessage, to address: GrepvineAddress, about receiver: NodeID, limit: Int,
         atLeast minimum: Int = 0, into effects: inout [GossipEffect]
     ) {
         var body = ByteWriter(capacity: configuration.maxPacketSize)
@@ -1193,7 +1194,7 @@ extension Membership {
         seed.memberID.map { table[$0]?.liveness.isLive == true } ?? false
     }
 
-    package mutating func removeSeeds(_ addresses: [Address]) { seeds.remove(addresses) }
+    package mutating func removeSeeds(_ addresses: [GrepvineAddress]) { seeds.remove(addresses) }
 
     /// The other nodes that have replied from a seed address, sorted by ID.
     package var seedMembers: [MemberSnapshot] {
@@ -1201,7 +1202,7 @@ extension Membership {
     }
 
     /// The configured seeds, as addresses or hostnames, that lead to no live node.
-    package var unreachableSeeds: [Address] {
+    package var unreachableSeeds: [GrepvineAddress] {
         let unreachable = seeds.seeds.filter { $0.name == nil && !hasLiveMember($0) }.map(\.address)
         let names = seeds.hostnames.filter { name in
             !name.resolvesToSelf
@@ -1251,7 +1252,8 @@ extension Membership {
 
     /// Delivers the result of `GossipEffect.resolve`. `addresses` is empty if the lookup failed.
     package mutating func resolved(
-        _ name: Address, to addresses: [Address], now: Instant, into effects: inout [GossipEffect]
+        _ name: GrepvineAddress, to addresses: [GrepvineAddress], now: Instant,
+        into effects: inout [GossipEffect]
     ) {
         seeds.resolved(name, to: addresses, except: localMember.address)
         guard hasStarted, !hasLeft else { return }
@@ -1262,7 +1264,8 @@ extension Membership {
     /// Requests a page of a peer's member table, and includes this node's own state and metadata.
     /// The request is padded because the reply may not be larger than the request (rule S6).
     mutating func pull(
-        after cursor: NodeID?, seed: Address?, isIntroduction: Bool = false, from address: Address,
+        after cursor: NodeID?, seed: GrepvineAddress?, isIntroduction: Bool = false,
+        from address: GrepvineAddress,
         into effects: inout [GossipEffect]
     ) {
         let pull = MemberTablePullTracker.Pull(
@@ -1544,7 +1547,7 @@ extension Membership {
     /// Pings an address at which another process may be using this node's id, at most once per
     /// second.
     mutating func challenge(
-        _ address: Address, now: Instant, into effects: inout [GossipEffect]
+        _ address: GrepvineAddress, now: Instant, into effects: inout [GossipEffect]
     ) {
         guard address != localMember.address, !hasLeft,
             lastChallenge.map({ $0.at + .seconds(1) <= now }) ?? true
@@ -1633,7 +1636,7 @@ extension Membership {
 
     /// Whether a process claims the id of a member that is still connected at another address. If
     /// that member has in fact stopped, the claim succeeds once it is disconnected or suspected.
-    package func isDuplicate(_ process: MemberIdentity, at address: Address) -> Bool {
+    package func isDuplicate(_ process: MemberIdentity, at address: GrepvineAddress) -> Bool {
         guard let known = connectedBootEpoch(of: process.id) else { return false }
         return process.bootEpoch > known && table[process.id]?.address != address
     }
@@ -1641,7 +1644,7 @@ extension Membership {
     /// Reports that the caller has accepted a connection from a member. If it is from a new boot at
     /// another address, this node follows that boot and tells the others.
     package mutating func connected(
-        by process: MemberIdentity, at address: Address, now: Instant,
+        by process: MemberIdentity, at address: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
         guard hasStarted, let known = table[process.id], known.address != address,
@@ -1661,7 +1664,7 @@ extension Membership {
 /// unverified source.
 struct PacketOrigin {
     let id: NodeID
-    let address: Address
+    let address: GrepvineAddress
     let size: Int
 }
 

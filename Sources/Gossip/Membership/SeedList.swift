@@ -10,9 +10,9 @@ import GrepvineDistCore
 struct SeedList: Sendable {
     /// One seed address and its retry state.
     struct Seed: Sendable {
-        let address: Address
+        let address: GrepvineAddress
         /// The hostname that resolved to this address; nil if the operator gave a literal address.
-        let name: Address?
+        let name: GrepvineAddress?
         var lastSent: Instant?
         var delay: Duration
         /// The member that replied from this address. The seed is not contacted while that member
@@ -22,7 +22,7 @@ struct SeedList: Sendable {
 
     /// A seed that was configured as a hostname and must be resolved.
     struct Hostname: Sendable {
-        let address: Address
+        let address: GrepvineAddress
         var lastResolved: Instant?
         /// Whether this node's own address is among those that the hostname resolves to.
         var resolvesToSelf = false
@@ -32,8 +32,8 @@ struct SeedList: Sendable {
     private(set) var hostnames: [Hostname]
     private let initialDelay: Duration
 
-    init(_ addresses: [Address], first delay: Duration) {
-        var known: [Address] = []
+    init(_ addresses: [GrepvineAddress], first delay: Duration) {
+        var known: [GrepvineAddress] = []
         for address in addresses where !known.contains(address) { known.append(address) }
         initialDelay = delay
         seeds = known.filter(\.isLiteral).map {
@@ -53,7 +53,10 @@ struct SeedList: Sendable {
 
     /// Replaces the addresses of a hostname with a new DNS result. Addresses that remain keep their
     /// backoff. An empty result leaves the previous addresses in place.
-    mutating func resolved(_ name: Address, to addresses: [Address], except localAddress: Address) {
+    mutating func resolved(
+        _ name: GrepvineAddress, to addresses: [GrepvineAddress],
+        except localAddress: GrepvineAddress
+    ) {
         guard hostnames.contains(where: { $0.address == name }), !addresses.isEmpty else { return }
         for index in hostnames.indices where hostnames[index].address == name {
             hostnames[index].resolvesToSelf = addresses.contains(localAddress)
@@ -78,18 +81,18 @@ struct SeedList: Sendable {
         seeds[index].lastSent = now
     }
 
-    mutating func remove(_ addresses: [Address]) {
+    mutating func remove(_ addresses: [GrepvineAddress]) {
         seeds.removeAll { addresses.contains($0.name ?? $0.address) }
         hostnames.removeAll { addresses.contains($0.address) }
     }
 
-    mutating func markReplied(_ address: Address, by id: NodeID) {
+    mutating func markReplied(_ address: GrepvineAddress, by id: NodeID) {
         guard let index = seeds.firstIndex(where: { $0.address == address }) else { return }
         seeds[index].memberID = id
     }
 }
 
-extension Address {
+extension GrepvineAddress {
     /// Whether the host is an IP address that needs no DNS lookup: only digits and dots, or any
     /// text with a colon.
     package var isLiteral: Bool {
@@ -104,7 +107,7 @@ struct MemberTablePullTracker: Sendable {
     struct Pull: Sendable {
         let nonce: UInt64
         /// The seed that the request was sent to, if any.
-        let seed: Address?
+        let seed: GrepvineAddress?
         /// Whether this request for a peer's member table serves only to make the two nodes known
         /// to each other, so that no further page is requested.
         let isIntroduction: Bool

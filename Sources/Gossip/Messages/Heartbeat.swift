@@ -66,7 +66,7 @@ extension Membership {
     }
 
     mutating func receive(
-        _ heartbeat: Heartbeat, size: Int, from source: Address, now: Instant,
+        _ heartbeat: Heartbeat, size: Int, from source: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
         switch heartbeat {

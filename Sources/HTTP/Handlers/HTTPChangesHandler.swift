@@ -53,14 +53,14 @@ struct HTTPChangesHandler: HTTPHandler {
     var isCancelledByHalfClose: Bool { true }
     var isFeed: Bool { true }
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer) {
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
         var query = query
         query.restrict(to: call.caller)
-        call.submit(.changes(query), &node)
+        call.submit(.changes(query), node)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard case .changes(let batch) = response else { throw HTTPProblem(unexpected: response) }
@@ -74,34 +74,34 @@ struct HTTPChangesHandler: HTTPHandler {
         // A cursor cannot point into a batch, so one that exceeds the limit is left for the next
         // request. No batch is larger than the whole limit.
         guard !call.request.isHead, changes <= room ?? .max else {
-            return end(&call, &node, &output)
+            return end(&call, node, &output)
         }
         room = room.map { $0 - changes }
         hasLastBatch = room == 0 || !follows && batch.isCaughtUp && batch.cursor != nil
         encoder.startBatch(batch)
         for event in batch.events { count(event) }
-        write(&call, &node, &output)
+        write(&call, node, &output)
     }
 
     /// Writes the rest of the batch, and then requests the next. `deliver` does not request it, so
     /// that other connections get their turn while a reader catches up.
-    mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer) {
+    mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
         guard !isAwaitingBatch else { return }
-        write(&call, &node, &output)
+        write(&call, node, &output)
         guard let stream, !encoder.hasMore else { return }
         isAwaitingBatch = true
-        call.submit(.changesNext(stream: stream), &node)
+        call.submit(.changesNext(stream: stream), node)
     }
 
     func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer) {
         guard !encoder.isWithinRecord else { return }
-        let failure = Failure(Failure.Code(rawValue: problem.code), problem.detail)
+        let failure = GrepvineFailure(GrepvineFailure.Code(rawValue: problem.code), problem.detail)
         call.write(GrepJSONLinesEncoder.failure(failure), &output)
         call.endStream(&output)
     }
 
-    mutating func cancel(_ call: inout HTTPCall, _ node: inout Node) {
-        if let stream = stream.take() { call.submit(.changesCancel(stream: stream), &node) }
+    mutating func cancel(_ call: inout HTTPCall, _ node: Node) {
+        if let stream = stream.take() { call.submit(.changesCancel(stream: stream), node) }
     }
 
     private mutating func count(_ event: ChangeEvent) {
@@ -127,7 +127,7 @@ struct HTTPChangesHandler: HTTPHandler {
 
     /// Writes records until the output is full, and ends the response after its last batch.
     private mutating func write(
-        _ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer
+        _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
     ) {
         if encoder.hasMore {
             var chunk = IOBuffer(capacity: 1 << 10)
@@ -139,12 +139,11 @@ struct HTTPChangesHandler: HTTPHandler {
             }
         }
         if !encoder.hasMore { (heldBytes, sharedBytes) = (0, 0) }
-        if hasLastBatch, !encoder.hasMore { end(&call, &node, &output) }
+        if hasLastBatch, !encoder.hasMore { end(&call, node, &output) }
     }
 
-    private mutating func end(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
-    {
-        cancel(&call, &node)
+    private mutating func end(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
+        cancel(&call, node)
         call.endStream(&output)
     }
 }

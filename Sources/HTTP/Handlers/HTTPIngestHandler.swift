@@ -47,7 +47,7 @@ struct HTTPIngestHandler: HTTPHandler {
             && inFlight.count < Self.maxBatchesInFlight
     }
 
-    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         if let failure = node.admitIngestRequest() { throw HTTPProblem(failure) }
@@ -63,28 +63,28 @@ struct HTTPIngestHandler: HTTPHandler {
     }
 
     mutating func receive(
-        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         if idempotent?.append(body) == nil {
             splitter.append(body)
-            try checkSpace(call, &node)
-            submitBatches(&call, &node)
+            try checkSpace(call, node)
+            submitBatches(&call, node)
             // `resume` submits the first documents even if the client sends no more for a while.
             // A yield restarts the client timeout, so a part of a document must not cause one.
             if !isHolding, inFlight.isEmpty, splitter.canFlush { call.yield() }
         }
-        updateReservation(&call, &node)
+        updateReservation(&call, node)
     }
 
-    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
-        guard idempotent?.claim(&call, &node) == nil else { return }
+        guard idempotent?.claim(&call, node) == nil else { return }
         splitter.finish()
-        try checkSpace(call, &node)
+        try checkSpace(call, node)
         (isSplit, isHolding) = (true, false)
-        try proceed(&call, &node, &output)
+        try proceed(&call, node, &output)
     }
 
     mutating func failBody(_ problem: HTTPProblem) throws(HTTPProblem) {
@@ -92,15 +92,15 @@ struct HTTPIngestHandler: HTTPHandler {
         failure = problem
     }
 
-    mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         if !isHolding, inFlight.isEmpty, idempotent == nil { splitter.flush() }
-        try proceed(&call, &node, &output)
+        try proceed(&call, node, &output)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         if inFlight.removeValue(forKey: number) != nil {
@@ -111,36 +111,36 @@ struct HTTPIngestHandler: HTTPHandler {
             case .failure(let reason): failure = failure ?? HTTPProblem.retryLater(reason)
             default: throw HTTPProblem(unexpected: response)
             }
-        } else if let outcome = try idempotent?.deliver(response, &call, &node) {
-            return respond(outcome.result, isRepeated: outcome.isRepeated, &call, &node, &output)
+        } else if let outcome = try idempotent?.deliver(response, &call, node) {
+            return respond(outcome.result, isRepeated: outcome.isRepeated, &call, node, &output)
         }
-        try proceed(&call, &node, &output)
+        try proceed(&call, node, &output)
     }
 
     /// Submits what is ready, and ends the request when no batch is left.
     private mutating func proceed(
-        _ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer
+        _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard idempotent?.isWriting != false else { return }
-        submitBatches(&call, &node)
-        if idempotent != nil { splitHeldBody(&call, &node) }
-        updateReservation(&call, &node)
+        submitBatches(&call, node)
+        if idempotent != nil { splitHeldBody(&call, node) }
+        updateReservation(&call, node)
         // A failure waits for the other batches, which could otherwise overtake the client's retry.
         guard inFlight.isEmpty else { return }
         if let failure { throw failure }
         guard isSplit else { return }
-        if result.rejected > 0 { logRejections(call, &node) }
+        if result.rejected > 0 { logRejections(call, node) }
         let needsHint = result.isWrongFormat && !template.isText
         if needsHint {
             result = IngestResult(rejected: result.rejected, errors: [result.errors[0]])
         }
         if result.stored == 0, result.rejected > 0 { throw .allRejected(result, hints: needsHint) }
-        guard idempotent?.complete(result, &call, &node) == nil else { return }
-        respond(result, isRepeated: false, &call, &node, &output)
+        guard idempotent?.complete(result, &call, node) == nil else { return }
+        respond(result, isRepeated: false, &call, node, &output)
     }
 
     /// Passes the body of an idempotent request to the splitter, a few blocks in each turn.
-    private mutating func splitHeldBody(_ call: inout HTTPCall, _ node: inout Node) {
+    private mutating func splitHeldBody(_ call: inout HTTPCall, _ node: Node) {
         for _ in 0..<8 {
             guard wantsBody, !isSplit else { return }
             if let block = idempotent?.nextBlock() {
@@ -149,17 +149,17 @@ struct HTTPIngestHandler: HTTPHandler {
                 splitter.finish()
                 isSplit = true
             }
-            submitBatches(&call, &node)
+            submitBatches(&call, node)
         }
         call.yield()
     }
 
     /// Refuses held documents that do not fit, and releases them if there is plenty of space.
-    private mutating func checkSpace(_ call: HTTPCall, _ node: inout Node) throws(HTTPProblem) {
+    private mutating func checkSpace(_ call: HTTPCall, _ node: Node) throws(HTTPProblem) {
         guard isHolding else { return }
         let (count, isStream) = (splitter.heldCount, call.request.framing == .chunked)
         let size = splitter.heldBytes + count * template.prefix.count
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             isHolding = try node.mustHoldIngest(
                 size: size, count: count, reserved: call.bodyBytes, isStream: isStream)
         } catch {
@@ -168,7 +168,7 @@ struct HTTPIngestHandler: HTTPHandler {
         if isStream, node.now.instant - call.started > Self.maxStreamDelay { isHolding = false }
     }
 
-    private mutating func submitBatches(_ call: inout HTTPCall, _ node: inout Node) {
+    private mutating func submitBatches(_ call: inout HTTPCall, _ node: Node) {
         while !isHolding, failure == nil, inFlight.count < Self.maxBatchesInFlight,
             let next = splitter.nextBatch()
         {
@@ -180,23 +180,23 @@ struct HTTPIngestHandler: HTTPHandler {
             if case .generated = batch.keys {
                 batch.keys = .generated(stem: idempotent?.stem ?? node.nextKeyStem())
             }
-            let number = call.submit(.ingest(batch), &node)
+            let number = call.submit(.ingest(batch), node)
             inFlight[number] = (next.documents.size, next.documents.count)
         }
     }
 
     /// Counts the memory that the request holds towards the `MemoryBudget`.
-    private func updateReservation(_ call: inout HTTPCall, _ node: inout Node) {
+    private func updateReservation(_ call: inout HTTPCall, _ node: Node) {
         var held = splitter.heldBytes + (idempotent?.heldBytes ?? 0)
         for batch in inFlight.values { held += batch.size }
-        call.holdBody(held, &node)
+        call.holdBody(held, node)
     }
 
-    private func logRejections(_ call: HTTPCall, _ node: inout Node) {
+    private func logRejections(_ call: HTTPCall, _ node: Node) {
         guard let first = result.errors.first else { return }
         if result.errors.contains(where: { $0.code == IngestError.permissionDenied }) {
             node.access.record(
-                .key(template.prefix), of: call.caller, in: "toplevel", &node.context)
+                .key(template.prefix), of: call.caller, in: "toplevel", node.context)
         }
         node.context.warn(
             "ingest-rejected",
@@ -208,7 +208,7 @@ struct HTTPIngestHandler: HTTPHandler {
     }
 
     private func respond(
-        _ result: IngestResult, isRepeated: Bool, _ call: inout HTTPCall, _ node: inout Node,
+        _ result: IngestResult, isRepeated: Bool, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) {
         if isRepeated { node.context.metrics.ingest.repeatedRequests += 1 }

@@ -16,7 +16,7 @@ struct HTTPJobHandler: HTTPHandler {
     /// The valid values of `ttl_ms`.
     static let lifetimes = 1...Int(GrepJob.lifetimes.upperBound.wholeMilliseconds)
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         let id = String(decoding: call.pathArgument, as: UTF8.self)
@@ -32,7 +32,7 @@ struct HTTPJobHandler: HTTPHandler {
     }
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard case .job(let report) = response else { throw HTTPProblem(unexpected: response) }

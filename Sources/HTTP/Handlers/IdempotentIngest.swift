@@ -19,7 +19,7 @@ struct IdempotentIngest {
         /// Reading the record, because another attempt has created or completed it.
         case reading
         /// Writing the documents. The version is that of the record.
-        case writing(Version)
+        case writing(GrepvineVersion)
         /// Adding the counts to the record.
         case completing
     }
@@ -28,7 +28,7 @@ struct IdempotentIngest {
     private static let blockSize = 64 << 10
     /// The number of times that a record may vanish between a failed write and the read after it.
     private static let maxClaims = 3
-    private static let contention = Failure(
+    private static let contention = GrepvineFailure(
         .conflict, "another request with this Idempotency-Key is in progress")
 
     /// The hash of the user's name and the key, which names the record.
@@ -37,7 +37,7 @@ struct IdempotentIngest {
     private var phase = Phase.receiving
     private var claims = 0
     /// The failure with which a full cluster has refused the record.
-    private var refusal: Failure?
+    private var refusal: GrepvineFailure?
     private var blocks: [[UInt8]] = []
     private var partialBlock: [UInt8] = []
     private(set) var heldBytes = 0
@@ -78,22 +78,22 @@ struct IdempotentIngest {
     }
 
     /// Creates the record, after the whole body has arrived.
-    mutating func claim(_ call: inout HTTPCall, _ node: inout Node) {
+    mutating func claim(_ call: inout HTTPCall, _ node: Node) {
         if !partialBlock.isEmpty { closeBlock() }
         record.stem = node.nextKeyStem(tag: Array(identity.prefix(8)))
         (phase, claims) = (.claiming, claims + 1)
-        writeRecord(ifVersion: nil, &call, &node)
+        writeRecord(ifVersion: nil, &call, node)
     }
 
     /// Adds the counts to the record, after all documents have been written.
-    mutating func complete(_ result: IngestResult, _ call: inout HTTPCall, _ node: inout Node) {
+    mutating func complete(_ result: IngestResult, _ call: inout HTTPCall, _ node: Node) {
         guard case .writing(let version) = phase else { return }
         (phase, record.result) = (.completing, result)
-        writeRecord(ifVersion: version, &call, &node)
+        writeRecord(ifVersion: version, &call, node)
     }
 
     /// Takes the response to a request for the record. Returns the outcome once it is known.
-    mutating func deliver(_ response: Response, _ call: inout HTTPCall, _ node: inout Node)
+    mutating func deliver(_ response: Response, _ call: inout HTTPCall, _ node: Node)
         throws(HTTPProblem) -> (result: IngestResult, isRepeated: Bool)?
     {
         switch (phase, response) {
@@ -105,15 +105,15 @@ struct IdempotentIngest {
             // A full cluster refuses a new record, but can still answer from an existing one.
             if failure.code == .overloaded { refusal = failure }
             phase = .reading
-            call.submit(.systemRecord(.read(name: name)), &node)
-        case (.reading, .entry(let entry)): return try adopt(entry, &call, &node)
+            call.submit(.systemRecord(.read(name: name)), node)
+        case (.reading, .entry(let entry)): return try adopt(entry, &call, node)
         case (_, .failure(let failure)): throw .retryLater(failure)
         default: throw HTTPProblem(unexpected: response)
         }
         return nil
     }
 
-    private mutating func adopt(_ entry: Entry?, _ call: inout HTTPCall, _ node: inout Node)
+    private mutating func adopt(_ entry: GrepvineEntry?, _ call: inout HTTPCall, _ node: Node)
         throws(HTTPProblem) -> (result: IngestResult, isRepeated: Bool)?
     {
         guard let entry else {
@@ -122,7 +122,7 @@ struct IdempotentIngest {
             guard refusal == nil, claims < Self.maxClaims else {
                 throw .retryLater(refusal ?? Self.contention)
             }
-            claim(&call, &node)
+            claim(&call, node)
             return nil
         }
         guard let stored = IdempotencyRecord(decoding: entry.value),
@@ -145,12 +145,12 @@ struct IdempotentIngest {
     }
 
     private func writeRecord(
-        ifVersion version: Version?, _ call: inout HTTPCall, _ node: inout Node
+        ifVersion version: GrepvineVersion?, _ call: inout HTTPCall, _ node: Node
     ) {
         let ttl = node.context.configuration.ingest.idempotencyWindow
         call.submit(
             .systemRecord(.write(name: name, value: record.encoded, ifVersion: version, ttl: ttl)),
-            &node)
+            node)
     }
 }
 

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// The mapping between media types and the tag of a record (docs/design/front-ends.md).
-extension ContentType {
+extension GrepvineContentType {
     private static let textSubtypes: Set<Substring> = [
         "xml", "yaml", "x-yaml", "toml", "javascript", "x-ndjson", "jsonl", "sql", "x-sh",
     ]

@@ -8,19 +8,19 @@ struct DecodedRead: Sendable {
     enum Step {
         case send(Request)
         /// The driver passes back `Entry.decodingResponse`, which it computes off the event loop.
-        case decode(Entry)
+        case decode(GrepvineEntry)
         /// The entry with its decoded text; nil if the key does not exist.
-        case finish(Entry?)
+        case finish(GrepvineEntry?)
     }
 
     private enum Stage {
         case reading
         /// The root is nil until the node has read the current one.
-        case reassembling(root: Entry?)
-        case decoding(Entry)
+        case reassembling(root: GrepvineEntry?)
+        case decoding(GrepvineEntry)
     }
 
-    private let key: Key
+    private let key: GrepvineKey
     private var stage = Stage.reading
     private var pages: [UInt8] = []
     private var restarts = 0
@@ -31,9 +31,9 @@ struct DecodedRead: Sendable {
     /// The size up to which the event loop probes a string, so that a plain one needs no worker.
     private static let maxProbedBytes = 64 << 10
 
-    init(_ key: Key) { self.key = key }
+    init(_ key: GrepvineKey) { self.key = key }
 
-    mutating func receive(_ response: Response) throws(Failure) -> Step {
+    mutating func receive(_ response: Response) throws(GrepvineFailure) -> Step {
         switch (stage, response) {
         case (.reading, .entry(let found)):
             guard let entry = found, Self.mayNeedDecoding(entry) else { return .finish(found) }
@@ -41,28 +41,28 @@ struct DecodedRead: Sendable {
         case (.reassembling(let root), .atomic(let reply, _)): return try addPage(reply, of: root)
         case (.decoding(var entry), .atomic(.array(let fields), _)) where fields.count == 2:
             guard case .bytes(let text) = fields[0], case .integer(let bits) = fields[1] else {
-                throw Failure(unexpected: response)
+                throw GrepvineFailure(unexpected: response)
             }
             (entry.value, encodings) = (text, GrepEncodings(rawValue: UInt32(bits)))
             let hasNoText = encodings.isSubset(of: .unreadable) && !entry.contentType.isCollection
             guard encodings.isUnreadable, hasNoText || text.isEmpty else { return .finish(entry) }
             throw Self.unreadable(
                 "the value cannot be decoded (\(encodings)); set decode to false for its bytes")
-        default: throw Failure(unexpected: response)
+        default: throw GrepvineFailure(unexpected: response)
         }
     }
 
-    private static func mayNeedDecoding(_ entry: Entry) -> Bool {
+    private static func mayNeedDecoding(_ entry: GrepvineEntry) -> Bool {
         entry.contentType.isCollection || entry.value.count > maxProbedBytes
             || entry.value.withUnsafeBytes { ValueForms(of: $0) == .encoded }
     }
 
-    private mutating func decode(_ entry: Entry) -> Step {
+    private mutating func decode(_ entry: GrepvineEntry) -> Step {
         stage = .decoding(entry)
         return .decode(entry)
     }
 
-    private mutating func readPage(of root: Entry?, at cursor: Int) -> Step {
+    private mutating func readPage(of root: GrepvineEntry?, at cursor: Int) -> Step {
         stage = .reassembling(root: root)
         let read = CollectionPageRequest(
             root: root.map { CollectionPageRequest.Root($0.contentType, $0.value) }, cursor: cursor,
@@ -70,10 +70,13 @@ struct DecodedRead: Sendable {
         return .send(.atomic(key, read.command))
     }
 
-    private mutating func addPage(_ reply: CommandReply, of root: Entry?) throws(Failure) -> Step {
+    private mutating func addPage(_ reply: CommandReply, of root: GrepvineEntry?)
+        throws(GrepvineFailure) -> Step
+    {
         if reply == CollectionPage.staleRoot {
             guard restarts < Self.maxRestarts else {
-                throw Failure(.conflict, "the collection changed during each attempt to read it")
+                throw GrepvineFailure(
+                    .conflict, "the collection changed during each attempt to read it")
             }
             (pages, restarts) = ([], restarts + 1)
             return readPage(of: nil, at: 0)
@@ -91,17 +94,17 @@ struct DecodedRead: Sendable {
         return decode(entry)
     }
 
-    static let unreadableCode = Failure.Code(rawValue: "unreadable")
+    static let unreadableCode = GrepvineFailure.Code(rawValue: "unreadable")
 
-    private static func unreadable(_ message: String) -> Failure {
-        Failure(unreadableCode, message)
+    private static func unreadable(_ message: String) -> GrepvineFailure {
+        GrepvineFailure(unreadableCode, message)
     }
 }
 
-extension Entry {
+extension GrepvineEntry {
     /// Returns the decoded text and its encodings, for `DecodedRead`. This can take a tenth of a
     /// second, so the event loop must not call it.
-    package func decodingResponse(at time: WallTime) -> Response {
+    package func decodingResponse(at time: GrepvineTime) -> Response {
         var entry = self
         let encodings = entry.removeEncodings(
             at: time, limit: max(value.count, DecodedValue.maxBytes))

@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// The entity tags of an `If-Match` or `If-None-Match` header (RFC 9110 §8.8.3). The tag of a
 /// value is its version in quotes.
 enum EntityTags {
-    static func tag(of version: Version) -> String { "\"\(version)\"" }
+    static func tag(of version: GrepvineVersion) -> String { "\"\(version)\"" }
 
     /// Parses `*` or a list of tags. A tag that is not a version matches no value and is left out.
     /// Returns nil if the text is malformed.
@@ -13,7 +13,7 @@ enum EntityTags {
         if text == "*" { return .any }
         let (quote, comma) = (UInt8(ascii: "\""), UInt8(ascii: ","))
         var rest = Array(text.utf8)[...]
-        var versions: [Version] = []
+        var versions: [GrepvineVersion] = []
         while true {
             rest = rest.drop { isBlank($0) || $0 == comma }
             if rest.isEmpty { return .versions(versions) }
@@ -21,7 +21,9 @@ enum EntityTags {
             if isWeak { rest = rest.dropFirst(2) }
             guard rest.popFirst() == quote, let end = rest.firstIndex(of: quote) else { return nil }
             let tag = String(decoding: rest[..<end], as: UTF8.self)
-            if acceptsWeak || !isWeak, let version = Version(tag), version.description == tag {
+            if acceptsWeak || !isWeak, let version = GrepvineVersion(tag),
+                version.description == tag
+            {
                 versions.append(version)
             }
             rest = rest[(end + 1)...].drop(while: isBlank)

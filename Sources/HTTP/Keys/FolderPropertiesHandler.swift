@@ -6,7 +6,7 @@ import GrepvineTransport
 struct FolderPropertiesHandler: HTTPHandler {
     static let contentType = "application/xml"
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         guard call.pathArgument.last == UInt8(ascii: "/"), call.request.header("depth") == "0"

@@ -32,17 +32,17 @@ struct KeyListHandler: HTTPHandler {
         }
     }
 
-    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         listing.query.restriction = call.caller.grepRestriction
         listing.query.consistency =
             level ?? (node.configuration.readConsistency == .one ? .one : .quorum)
-        search(&call, &node, &output)
+        search(&call, node, &output)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         stream = nil
@@ -50,28 +50,28 @@ struct KeyListHandler: HTTPHandler {
         switch listing.add(batch, elapsed: node.now.instant - call.started) {
         case .nextBatch:
             stream = batch.stream
-            call.submit(.grepNext(stream: batch.stream), &node)
-        case .nextGrep: search(&call, &node, &output)
+            call.submit(.grepNext(stream: batch.stream), node)
+        case .nextGrep: search(&call, node, &output)
         case .done:
-            guard listing.summary.isComplete else { throw Self.incomplete(listing.summary, &node) }
-            respond(&call, &node, &output)
+            guard listing.summary.isComplete else { throw Self.incomplete(listing.summary, node) }
+            respond(&call, node, &output)
         }
     }
 
-    func cancel(_ call: inout HTTPCall, _ node: inout Node) {
-        if let stream { call.submit(.grepCancel(stream: stream), &node) }
+    func cancel(_ call: inout HTTPCall, _ node: Node) {
+        if let stream { call.submit(.grepCancel(stream: stream), node) }
     }
 
     private mutating func search(
-        _ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer
+        _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
     ) {
         guard let grep = listing.nextGrep(cluster: node.topology?.clusterID) else {
-            return respond(&call, &node, &output)
+            return respond(&call, node, &output)
         }
-        call.submit(grep, &node)
+        call.submit(grep, node)
     }
 
-    private func respond(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer) {
+    private func respond(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
         node.context.metrics.httpKeys[.listed] += 1
         var headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
         if listing.query.consistency == .one, node.topology?.replicas ?? 1 > 1 {
@@ -81,11 +81,11 @@ struct KeyListHandler: HTTPHandler {
         call.respond(200, headers: headers, body: body, &output)
     }
 
-    private static func incomplete(_ summary: GrepSummary, _ node: inout Node) -> HTTPProblem {
+    private static func incomplete(_ summary: GrepSummary, _ node: Node) -> HTTPProblem {
         node.context.metrics.httpKeys[.incompleteListing] += 1
         let text =
             "\(summary.missingPartitions) of \(Partition.count) partitions could not be listed"
             + " (\(summary.reasonNames.joined(separator: ", "))); repeat the request"
-        return HTTPProblem(Failure(.unavailable, text))
+        return HTTPProblem(GrepvineFailure(.unavailable, text))
     }
 }

@@ -16,7 +16,7 @@ struct KeyListingPage {
 
         init?(cursor: String) {
             guard let bytes = Base64URL.decoded(cursor), bytes.count > 1, bytes[0] <= 1,
-                bytes.count - 1 <= Key.maxLength
+                bytes.count - 1 <= GrepvineKey.maxLength
             else { return nil }
             self.init(Array(bytes.dropFirst()), isCommonPrefix: bytes[0] == 1)
         }
@@ -25,10 +25,10 @@ struct KeyListingPage {
 
         /// The position at which a grep continues after this entry; nil if no key can follow it.
         var next: GrepPosition? {
-            guard isCommonPrefix else { return GrepPosition(key: Key(name)) }
+            guard isCommonPrefix else { return GrepPosition(key: GrepvineKey(name)) }
             guard let index = name.lastIndex(where: { $0 < 0xff }) else { return nil }
             // A position within a document includes that document.
-            return GrepPosition(key: Key(name[..<index] + [name[index] + 1]), line: 1)
+            return GrepPosition(key: GrepvineKey(name[..<index] + [name[index] + 1]), line: 1)
         }
     }
 
@@ -39,7 +39,7 @@ struct KeyListingPage {
     private(set) var room: Int
     /// Whether an entry was left out because the page is full.
     private(set) var hasOverflowed = false
-    private(set) var keys: [(key: Key, version: Version)] = []
+    private(set) var keys: [(key: GrepvineKey, version: GrepvineVersion)] = []
     private(set) var commonPrefixes: [[UInt8]] = []
     /// The bytes of entries after which the page ends.
     private var remainingBytes: Int
@@ -54,7 +54,7 @@ struct KeyListingPage {
         (self.prefix, self.delimiters, room, self.position) = (prefix, delimiters, limit, position)
     }
 
-    mutating func add(_ key: Key, _ version: Version) {
+    mutating func add(_ key: GrepvineKey, _ version: GrepvineVersion) {
         if let position, position.isCommonPrefix, key.bytes.starts(with: position.name) { return }
         guard room > 0 else {
             hasOverflowed = true

@@ -10,7 +10,7 @@ struct KeyReadHandler: HTTPHandler {
     private let request: KeyRequest
     private var lines: LineRange?
     private var path: JSONQuery?
-    private var level = Consistency.quorum
+    private var level = GrepvineConsistency.quorum
     /// The state of a read with `decode`.
     private var decoding: DecodedRead?
     /// The read whose path a worker thread is evaluating.
@@ -28,10 +28,10 @@ struct KeyReadHandler: HTTPHandler {
         lines = range
     }
 
-    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
-        try call.authorize(Operation(.get, keys: [(request.key.bytes, .read)]), &node)
+        try call.authorize(Operation(.get, keys: [(request.key.bytes, .read)]), node)
         guard let text = call.text("path") else { return }
         guard lines == nil else { throw .badRequest("path and lines exclude one another") }
         do { path = try JSONQuery(text) } catch {
@@ -39,39 +39,39 @@ struct KeyReadHandler: HTTPHandler {
         }
     }
 
-    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         let key = request.key
         level = request.session.level(
             forReading: key, requested: request.level ?? node.configuration.readConsistency)
-        call.submit(.get(key, level, atLeast: request.session.version(of: key)), &node)
+        call.submit(.get(key, level, atLeast: request.session.version(of: key)), node)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         if let read = pathRead {
             return try send(read.selection(from: response), read.headers, &call, &output)
         }
-        guard decoding == nil || call.reservePages(after: response, &node) else { return }
+        guard decoding == nil || call.reservePages(after: response, node) else { return }
         let step: DecodedRead.Step?
-        do throws(Failure) { step = try decoding?.receive(response) } catch {
+        do throws(GrepvineFailure) { step = try decoding?.receive(response) } catch {
             throw HTTPProblem(error)
         }
         switch step {
         case nil:
             guard case .entry(let entry) = response else { throw HTTPProblem(unexpected: response) }
-            try respond(with: entry, &call, &node, &output)
-        case .send(let next): call.submit(next, &node)
-        case .decode(let entry): call.decode(entry, &node)
-        case .finish(let entry): try respond(with: entry, &call, &node, &output)
+            try respond(with: entry, &call, node, &output)
+        case .send(let next): call.submit(next, node)
+        case .decode(let entry): call.decode(entry, node)
+        case .finish(let entry): try respond(with: entry, &call, node, &output)
         }
     }
 
     private mutating func respond(
-        with entry: Entry?, _ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer
+        with entry: GrepvineEntry?, _ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         // A cache may keep the response, but must validate it before each use.
         var headers = [HTTPHeader("cache-control", "private, no-cache")]
@@ -79,7 +79,7 @@ struct KeyReadHandler: HTTPHandler {
         if entry?.mayBeStale ?? isWeakRead {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
         }
-        guard let entry else { throw request.notFound(headers + request.finish(.miss, &node)) }
+        guard let entry else { throw request.notFound(headers + request.finish(.miss, node)) }
         headers.append(.entityTag(entry.version))
         if let expiry = entry.expiry { headers.append(.timeToLive(expiry - node.now.wall)) }
         guard !entry.contentType.isCollection || decoding != nil else {
@@ -93,25 +93,26 @@ struct KeyReadHandler: HTTPHandler {
         guard required.holds(for: entry.version, hasValue: true) else {
             throw request.preconditionFailed(
                 "the key has the version \(entry.version), which If-Match does not list",
-                headers + request.finish(.preconditionFailed, &node))
+                headers + request.finish(.preconditionFailed, node))
         }
         guard request.precondition.holds(for: entry.version, hasValue: true) else {
             return call.respond(
-                304, headers: headers + request.finish(.notModified, &node), &output)
+                304, headers: headers + request.finish(.notModified, node), &output)
         }
-        headers += request.finish(.hit, &node)
+        headers += request.finish(.hit, node)
         guard let path else { return try send(entry, headers, &call, &output) }
         let read = PathRead(path: path, entry: entry, headers: headers)
         guard !read.isQuick else {
             return try send(read.selection(from: read.evaluate()), headers, &call, &output)
         }
         pathRead = read
-        call.runOnWorker(holding: entry.value.count, &node) { read.evaluate() }
+        call.runOnWorker(holding: entry.value.count, node) { read.evaluate() }
     }
 
     /// Responds with the requested lines of the value, or with a byte range of those.
     private func send(
-        _ entry: Entry, _ headers: [HTTPHeader], _ call: inout HTTPCall, _ output: inout IOBuffer
+        _ entry: GrepvineEntry, _ headers: [HTTPHeader], _ call: inout HTTPCall,
+        _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var (headers, body, type) = (headers, entry.value[...], entry.contentType)
         if type.isCollection { type = .bytes }
@@ -141,7 +142,7 @@ struct KeyReadHandler: HTTPHandler {
     }
 
     /// Returns the range to serve; nil for HEAD, and if `If-Range` names another version.
-    private func byteRange(of request: HTTPRequest, _ version: Version) -> ByteRange? {
+    private func byteRange(of request: HTTPRequest, _ version: GrepvineVersion) -> ByteRange? {
         let tag = EntityTags.tag(of: version)
         guard !request.isHead, request.header("if-range") ?? tag == tag else { return nil }
         return request.header("range").flatMap(ByteRange.init)

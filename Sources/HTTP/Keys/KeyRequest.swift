@@ -5,9 +5,9 @@ import GrepvineTransport
 
 /// The parts that all requests for one key have in common.
 struct KeyRequest {
-    let key: Key
+    let key: GrepvineKey
     /// The requested consistency level; nil for the node's default.
-    let level: Consistency?
+    let level: GrepvineConsistency?
     let precondition: VersionPrecondition
     var session: SessionToken
 
@@ -17,7 +17,7 @@ struct KeyRequest {
     static let staleHeader = "grepvine-may-be-stale"
 
     init(_ call: HTTPCall) throws(HTTPProblem) {
-        key = Key(call.pathArgument)
+        key = GrepvineKey(call.pathArgument)
         level = try call.consistency()
         precondition = VersionPrecondition(
             required: try Self.selection("if-match", acceptsWeak: false, call),
@@ -30,12 +30,12 @@ struct KeyRequest {
     }
 
     /// Returns the owners of the key in the node's topology.
-    func owners(_ node: borrowing Node) -> [NodeID] {
+    func owners(_ node: Node) -> [NodeID] {
         node.topology?.establishedOwners(of: Partition(of: key)) ?? []
     }
 
     /// Counts the outcome. Returns the header that reports unreachable replicas, if there are any.
-    func finish(_ outcome: HTTPKeyMetrics.Outcome, _ node: inout Node) -> [HTTPHeader] {
+    func finish(_ outcome: HTTPKeyMetrics.Outcome, _ node: Node) -> [HTTPHeader] {
         node.context.metrics.httpKeys[outcome] += 1
         let missing = owners(node).count { !node.context.isReachable($0) }
         guard missing > 0 else { return [] }
@@ -66,7 +66,7 @@ struct KeyRequest {
 }
 
 extension HTTPHeader {
-    static func entityTag(_ version: Version) -> HTTPHeader {
+    static func entityTag(_ version: GrepvineVersion) -> HTTPHeader {
         HTTPHeader("etag", EntityTags.tag(of: version))
     }
 

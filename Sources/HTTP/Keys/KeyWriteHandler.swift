@@ -11,9 +11,9 @@ struct KeyWriteHandler: HTTPHandler {
     private var request: KeyRequest
     private let isDelete: Bool
     private let isPatch: Bool
-    private var requestedExpiration: Expiration?
-    private var requestedType: ContentType?
-    private var expiration = Expiration.never
+    private var requestedExpiration: GrepvineExpiration?
+    private var requestedType: GrepvineContentType?
+    private var expiration = GrepvineExpiration.never
     /// Whether an edit is reading the old value, whose type decides how the new one is checked.
     private var isReading = false
 
@@ -29,13 +29,13 @@ struct KeyWriteHandler: HTTPHandler {
         isPatch = call.request.method == "PATCH"
     }
 
-    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         // The outcome of a precondition reveals the version.
         let access: KeyAccess = isConditional ? .readWrite : .write
         let rule = isPatch ? CommandDefinition.rule(of: "json.merge") : isDelete ? .delete : .set
-        try call.authorize(Operation(rule, keys: [(request.key.bytes, access)]), &node)
+        try call.authorize(Operation(rule, keys: [(request.key.bytes, access)]), node)
         if isConditional, request.level == .all {
             throw .badRequest("a quorum decides a conditional write or patch, so it cannot use ALL")
         }
@@ -47,29 +47,30 @@ struct KeyWriteHandler: HTTPHandler {
         }
         let header = try Self.expiration(call.request.header(KeyRequest.ttlHeader))
         requestedExpiration = try Self.expiration(call.text("ttl")) ?? header
-        requestedType = call.request.header("content-type").flatMap(ContentType.init(mediaType:))
+        requestedType = call.request.header("content-type").flatMap(
+            GrepvineContentType.init(mediaType:))
     }
 
-    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         let (key, level) = (request.key, request.level)
         guard !isDelete else {
             call.submit(
-                isConditional ? conditional(AtomicCommand("del")) : .delete(key, level), &node)
+                isConditional ? conditional(AtomicCommand("del")) : .delete(key, level), node)
             return
         }
         guard !isPatch else {
             let merge = AtomicCommand(AtomicCommand("json.merge", "$").arguments + [call.body])
-            call.submit(conditional(merge), &node)
+            call.submit(conditional(merge), node)
             return
         }
-        guard isEdit, requestedType == nil else { return try write(over: nil, &call, &node) }
+        guard isEdit, requestedType == nil else { return try write(over: nil, &call, node) }
         isReading = true
-        call.submit(.get(key, .quorum), &node)
+        call.submit(.get(key, .quorum), node)
     }
 
-    private mutating func write(over old: Entry?, _ call: inout HTTPCall, _ node: inout Node)
+    private mutating func write(over old: GrepvineEntry?, _ call: inout HTTPCall, _ node: Node)
         throws(HTTPProblem)
     {
         // The node may have joined the cluster, and received its rules, since the request began.
@@ -92,58 +93,58 @@ struct KeyWriteHandler: HTTPHandler {
         call.submit(
             isConditional
                 ? conditional(AtomicCommand(setting: value, plan.type, expiration))
-                : .set(key, value: value, plan.type, expiration, request.level), &node)
+                : .set(key, value: value, plan.type, expiration, request.level), node)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         if isReading {
             isReading = false
             guard case .entry(let old) = response else {
-                throw HTTPProblem(Failure(unexpected: response).with(.notApplied))
+                throw HTTPProblem(GrepvineFailure(unexpected: response).with(.notApplied))
             }
             guard request.precondition.holds(for: old?.version, hasValue: old != nil) else {
-                throw unmetPrecondition(&node)
+                throw unmetPrecondition(node)
             }
-            return try write(over: old, &call, &node)
+            return try write(over: old, &call, node)
         }
-        let (version, existed) = try result(of: response, &node)
+        let (version, existed) = try result(of: response, node)
         request.session.record(version, of: request.key)
         var headers = [HTTPHeader(KeyRequest.sessionHeader, request.session.text)]
         guard !isDelete else {
-            headers += request.finish(existed ? .deleted : .miss, &node)
+            headers += request.finish(existed ? .deleted : .miss, node)
             guard existed else { throw request.notFound(headers) }
             return call.respond(204, headers: headers, &output)
         }
-        headers += [.entityTag(version)] + request.finish(.written, &node)
+        headers += [.entityTag(version)] + request.finish(.written, node)
         if case .after(let time) = expiration { headers.append(.timeToLive(time)) }
         call.respond(existed ? 204 : 201, headers: headers, &output)
     }
 
     /// Returns the version that was written, and whether the key may have had a value before.
-    private func result(of response: Response, _ node: inout Node) throws(HTTPProblem)
-        -> (version: Version, existed: Bool)
+    private func result(of response: Response, _ node: Node) throws(HTTPProblem)
+        -> (version: GrepvineVersion, existed: Bool)
     {
         switch response {
         case .written(let receipt): return (receipt.version, receipt.existed)
         case .atomic(.null, _) where request.precondition.isEmpty:
-            throw request.notFound(request.finish(.miss, &node))
-        case .atomic(.null, _): throw unmetPrecondition(&node)
+            throw request.notFound(request.finish(.miss, node))
+        case .atomic(.null, _): throw unmetPrecondition(node)
         case .atomic(.array(let replies), let version):
             if case .error(let text, let code)? = replies.last {
-                throw isPatch ? Self.patchProblem(text, code, &node) : .badRequest(text)
+                throw isPatch ? Self.patchProblem(text, code, node) : .badRequest(text)
             }
             return (version, replies.first == .integer(1))
         default: throw HTTPProblem(unexpected: response)
         }
     }
 
-    private func unmetPrecondition(_ node: inout Node) -> HTTPProblem {
+    private func unmetPrecondition(_ node: Node) -> HTTPProblem {
         request.preconditionFailed(
             "the key does not meet the precondition; nothing was written",
-            request.finish(.preconditionFailed, &node))
+            request.finish(.preconditionFailed, node))
     }
 
     /// Returns the request that runs `command` if the precondition holds. Its first reply says
@@ -170,7 +171,7 @@ struct KeyWriteHandler: HTTPHandler {
 
     /// Translates an error of JSON.MERGE. The detail leaves out the codes that begin the text.
     private static func patchProblem(
-        _ text: String, _ code: CommandReply.ErrorCode, _ node: inout Node
+        _ text: String, _ code: CommandReply.ErrorCode, _ node: Node
     ) -> HTTPProblem {
         let detail = String(text.drop { $0 != " " }.dropFirst())
         switch code {
@@ -185,7 +186,7 @@ struct KeyWriteHandler: HTTPHandler {
         }
     }
 
-    private static func expiration(_ text: String?) throws(HTTPProblem) -> Expiration? {
+    private static func expiration(_ text: String?) throws(HTTPProblem) -> GrepvineExpiration? {
         guard let text else { return nil }
         if text == "keep" { return .keep }
         guard let lifetime = PrefixRule.Lifetime(text) else {

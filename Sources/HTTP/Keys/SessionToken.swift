@@ -8,7 +8,7 @@ import GrepvineDistCore
 struct SessionToken: Equatable {
     private struct Write: Equatable {
         let keyHash: UInt64
-        let version: Version
+        let version: GrepvineVersion
     }
 
     /// At most `capacity` writes to different keys, the oldest first.
@@ -48,18 +48,20 @@ struct SessionToken: Equatable {
     }
 
     /// Returns the newest version that the client wrote to the key; nil if the token has none.
-    func version(of key: Key) -> Version? {
+    func version(of key: GrepvineKey) -> GrepvineVersion? {
         let keyHash = Self.hash(of: key)
         return writes.first { $0.keyHash == keyHash }?.version
     }
 
     /// Returns the level at which to read a key. A key that may have been dropped from the token
     /// needs at least a quorum.
-    func level(forReading key: Key, requested level: Consistency) -> Consistency {
+    func level(forReading key: GrepvineKey, requested level: GrepvineConsistency)
+        -> GrepvineConsistency
+    {
         hasOverflowed && level != .all && version(of: key) == nil ? .quorum : level
     }
 
-    mutating func record(_ version: Version, of key: Key) {
+    mutating func record(_ version: GrepvineVersion, of key: GrepvineKey) {
         let newest = max(version, self.version(of: key) ?? .zero)
         let keyHash = Self.hash(of: key)
         writes.removeAll { $0.keyHash == keyHash }
@@ -69,7 +71,7 @@ struct SessionToken: Equatable {
         hasOverflowed = true
     }
 
-    private static func hash(of key: Key) -> UInt64 {
+    private static func hash(of key: GrepvineKey) -> UInt64 {
         SipHash.hash(key.bytes, SipHash.Key(low: 0, high: 0)).low
     }
 }

@@ -65,7 +65,7 @@ struct MCPParameter: Sendable {
         return (isRequired ? type : type.orNull).described(description)
     }
 
-    fileprivate func check(_ value: JSONValue) throws(Failure) {
+    fileprivate func check(_ value: JSONValue) throws(GrepvineFailure) {
         let expected: String
         switch kind {
         case .text:
@@ -94,7 +94,7 @@ struct MCPParameter: Sendable {
 struct MCPArguments {
     let values: JSONValue
 
-    init(_ values: JSONValue, _ parameters: [MCPParameter]) throws(Failure) {
+    init(_ values: JSONValue, _ parameters: [MCPParameter]) throws(GrepvineFailure) {
         guard case .object(let members) = values else {
             throw .badArgument("the arguments must be an object, got \(values.kind)")
         }
@@ -126,19 +126,20 @@ struct MCPArguments {
     var cursor: String? { text("cursor").flatMap { $0.isEmpty ? nil : $0 } }
 
     /// Returns a key or a part of one, decoded as `MCPKeyText`; empty if the argument is absent.
-    func keyBytes(_ name: String) throws(Failure) -> [UInt8] {
+    func keyBytes(_ name: String) throws(GrepvineFailure) -> [UInt8] {
         guard let bytes = MCPKeyText.decoded(text(name) ?? "") else {
             throw .badArgument("\(name) begins with \(MCPKeyText.marker), but is not valid Base64")
         }
-        guard bytes.count <= Key.maxLength else {
-            throw .badArgument("\(name) is \(bytes.count) bytes, the limit is \(Key.maxLength)")
+        guard bytes.count <= GrepvineKey.maxLength else {
+            throw .badArgument(
+                "\(name) is \(bytes.count) bytes, the limit is \(GrepvineKey.maxLength)")
         }
         return bytes
     }
 
     /// Returns the grep of the arguments that `MCPParameter.grep` declares for these roles.
     /// Agents send false or an empty string for an argument that they do not need.
-    func grep(_ roles: [GrepOption.Role], defaultPattern: String? = "") throws(Failure)
+    func grep(_ roles: [GrepOption.Role], defaultPattern: String? = "") throws(GrepvineFailure)
         -> GrepRequestBuilder
     {
         do throws(GrepOptionError) {
@@ -156,15 +157,15 @@ struct MCPArguments {
         }
     }
 
-    func key() throws(Failure) -> Key {
+    func key() throws(GrepvineFailure) -> GrepvineKey {
         let bytes = try keyBytes("key")
-        if let reason = Key.validationError(bytes) { throw .badArgument(reason) }
-        return Key(bytes)
+        if let reason = GrepvineKey.validationError(bytes) { throw .badArgument(reason) }
+        return GrepvineKey(bytes)
     }
 
-    func version() throws(Failure) -> Version? {
+    func version() throws(GrepvineFailure) -> GrepvineVersion? {
         guard let text = text("version") else { return nil }
-        guard let version = Version(text) else {
+        guard let version = GrepvineVersion(text) else {
             throw .badArgument("version must be the version in an earlier result")
         }
         return version

@@ -20,7 +20,7 @@ enum MCPKeyText {
     }
 
     /// Returns the beginning of a key, for an error message.
-    static func excerpt(_ key: Key) -> String {
+    static func excerpt(_ key: GrepvineKey) -> String {
         let text = encoded(key.bytes).utf8
         return String(decoding: text.prefix(256), as: UTF8.self) + (text.count > 256 ? "…" : "")
     }

@@ -38,7 +38,7 @@ extension HTTPRoute {
             permission: .checkedByHandler,
             parameters: [.path("key", .string, "The key. It may contain slashes.")],
             responses: [.json(200, "The placement of the key.", placementSchema)],
-            handler: { ReportHandler(request: .explain(Key($0.pathArgument))) }),
+            handler: { ReportHandler(request: .explain(GrepvineKey($0.pathArgument))) }),
     ]
 
     private static func members(
@@ -92,16 +92,16 @@ private struct ReportHandler: HTTPHandler {
     let request: Request
     var listsOwners = false
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         guard let operation = request.operation else { preconditionFailure("\(request)") }
-        try call.authorize(operation, &node)
-        call.submit(request, &node)
+        try call.authorize(operation, node)
+        call.submit(request, node)
     }
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var response = response
@@ -123,12 +123,12 @@ private struct StatusHandler: HTTPHandler {
     /// The position in `members` for each unanswered query.
     private var waiting: [UInt64: Int] = [:]
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer) {
-        call.submit(.members, &node)
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
+        call.submit(.members, node)
     }
 
     mutating func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var response = response
@@ -139,7 +139,7 @@ private struct StatusHandler: HTTPHandler {
                 let reason = node.notReadyReason ?? "the node is not ready"
                 return call.respond(json: ClusterHealth(problems: [reason]).json, &output)
             }
-            try query(MemberList(topology, statuses), &call, &node)
+            try query(MemberList(topology, statuses), &call, node)
         case (.health(let health), let index?): members[index].health = health
         case (.repair(let repair), let index?): members[index].repair = repair
         case (.settings(let settings), let index?): members[index].settings = settings
@@ -150,7 +150,7 @@ private struct StatusHandler: HTTPHandler {
         call.respond(json: ClusterHealth(list, members).json, &output)
     }
 
-    private mutating func query(_ list: MemberList, _ call: inout HTTPCall, _ node: inout Node)
+    private mutating func query(_ list: MemberList, _ call: inout HTTPCall, _ node: Node)
         throws(HTTPProblem)
     {
         (self.list, members) = (list, list.members.map(ClusterHealth.MemberHealth.init))

@@ -43,7 +43,7 @@ private enum ConsoleHandler: HTTPHandler {
         "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml",
     ]
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         let files = node.configuration.webConsoleFiles

@@ -27,7 +27,7 @@ extension HTTPRoute {
         .query("ttl", ingestLifetime, "The lifetime of the documents, such as 90s, 7d or never."),
         .header("Grepvine-TTL", ingestLifetime, "The lifetime, unless the query has one."),
         .query(
-            "consistency", .enumeration(Consistency.allCases.map(\.rawValue)),
+            "consistency", .enumeration(GrepvineConsistency.allCases.map(\.rawValue)),
             "The consistency level of the writes."),
         .header(
             "Idempotency-Key", .string(length: 1...IdempotentIngest.maxKeyLength),

@@ -127,7 +127,7 @@ private enum KeySchemas {
         .path(
             "key", OpenAPISchema.string.with("minLength", .number(1)),
             "The key, with slashes or percent escapes. The request head limits its length."),
-        consistency(Consistency.allCases.map(\.rawValue)),
+        consistency(GrepvineConsistency.allCases.map(\.rawValue)),
         .header("If-Match", tags, "The key must have one of these versions, or any for *."),
         .header("If-None-Match", tags, "The key must have none of these versions, or none for *."),
         .header("Grepvine-Session", .string(matching: token), "The token of the previous write."),

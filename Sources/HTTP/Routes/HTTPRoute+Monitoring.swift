@@ -32,7 +32,7 @@ extension HTTPRoute {
 private enum MonitoringHandler: HTTPHandler {
     case liveness, readiness, metrics
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         let text =
@@ -45,11 +45,11 @@ private enum MonitoringHandler: HTTPHandler {
         call.respond(200, headers: [.contentType(type)], body: Array(text.utf8), &output)
     }
 
-    private static func readiness(of node: borrowing Node) throws(HTTPProblem) -> String {
+    private static func readiness(of node: Node) throws(HTTPProblem) -> String {
         // The probe needs no credentials, so a closed node does not name members or problems.
         let isOpen = node.allowsAnonymousClients
         if let reason = node.notReadyReason {
-            throw HTTPProblem(Failure(.notReady, isOpen ? reason : "the node is not ready"))
+            throw HTTPProblem(GrepvineFailure(.notReady, isOpen ? reason : "the node is not ready"))
         }
         guard isOpen, let problem = node.problem else { return "ok\n" }
         return "ok, but \(problem)\n"

@@ -52,7 +52,7 @@ private struct StatisticsHandler: HTTPHandler {
     let isTop: Bool
     var isCancelledByHalfClose: Bool { true }
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         var query = StatisticsQuery(prefix: try call.keyPrefix())
@@ -61,11 +61,11 @@ private struct StatisticsHandler: HTTPHandler {
             query.limit = try call.limit(in: StatisticsQuery.limits) ?? 10
             query.includesSizes = try call.flag("sizes") != false
         }
-        call.submit(.statistics(query), &node)
+        call.submit(.statistics(query), node)
     }
 
     func deliver(
-        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         guard case .statistics(let statistics) = response else {

@@ -85,13 +85,13 @@ package struct JournalCancelMessage: Equatable {
 
 /// The state that a journal entry or a replica has for a key.
 struct ChangedState: Hashable {
-    var version: Version
+    var version: GrepvineVersion
     /// In an entry, `set` is any write of a value, also one whose `expiry` has passed by now, and
     /// `expire` is the later removal of that value by this owner, under the same version.
     var kind: GrepvineChange.Kind
     /// The type that clients see. It is `bytes` for a delete.
-    var contentType = ContentType.bytes
-    var expiry: WallTime?
+    var contentType = GrepvineContentType.bytes
+    var expiry: GrepvineTime?
 }
 
 /// The next entries of a subscription, in the order of the journal.
@@ -113,15 +113,15 @@ package struct JournalBatchMessage: Equatable {
         enum Content: Equatable {
             /// A state of a key that was current on this owner when the entry was read. The owner
             /// may since have evicted the record or given up its partition.
-            case change(Key, ChangedState)
+            case change(GrepvineKey, ChangedState)
             /// A version that matches the followed grep, or whose value is unreadable. A followed
             /// grep has no `change` entries.
             case hit(PackedHit)
             /// A version that the followed grep selects but could not search in full here, for
             /// example because its partition has moved away. Another owner may have searched it.
-            case unsearched(Key, Version)
+            case unsearched(GrepvineKey, GrepvineVersion)
             /// FLUSHALL removed all versions up to this one. Each owner reports the same version.
-            case flush(Version)
+            case flush(GrepvineVersion)
         }
 
         /// The offset at which a reader continues after this entry.
@@ -200,7 +200,7 @@ package struct JournalInspectMessage: Equatable {
     /// that the receiver had stored before it.
     var firstOffset: UInt64 = 0
     var priorClock = HybridTimestamp(rawValue: 0)
-    var keys: [Key]
+    var keys: [GrepvineKey]
 }
 
 /// The reply to a `JournalInspectMessage`.
@@ -561,7 +561,8 @@ extension ChangedState {
             kind < Self.kinds.count, let type = reader.readUInt8(), let expiry = reader.readTime()
         else { return nil }
         self.init(
-            version: version, kind: Self.kinds[Int(kind)], contentType: ContentType(rawValue: type),
+            version: version, kind: Self.kinds[Int(kind)],
+            contentType: GrepvineContentType(rawValue: type),
             expiry: expiry.unlessZero)
     }
 }
@@ -601,9 +602,9 @@ extension JournalCoverage {
     }
 }
 
-extension WallTime {
+extension GrepvineTime {
     /// The time, or nil for the 0 that encodes its absence.
-    fileprivate var unlessZero: WallTime? { milliseconds == 0 ? nil : self }
+    fileprivate var unlessZero: GrepvineTime? { milliseconds == 0 ? nil : self }
 }
 
 extension ByteWriter {
@@ -621,7 +622,7 @@ extension ByteWriter {
         write(position.journal, position.offset)
     }
 
-    fileprivate mutating func write(time: WallTime?) {
+    fileprivate mutating func write(time: GrepvineTime?) {
         write(UInt64(bitPattern: time?.milliseconds ?? 0))
     }
 }
@@ -632,15 +633,15 @@ extension ByteReader {
         return JournalPosition(journal: journal, offset: offset)
     }
 
-    fileprivate mutating func readTime() -> WallTime? {
-        readUInt64().map { WallTime(milliseconds: Int64(bitPattern: $0)) }
+    fileprivate mutating func readTime() -> GrepvineTime? {
+        readUInt64().map { GrepvineTime(milliseconds: Int64(bitPattern: $0)) }
     }
 
     mutating func readInstant() -> Instant? {
         readUInt64().map { Instant(nanoseconds: Int64(bitPattern: $0)) }
     }
 
-    fileprivate mutating func readKey() -> Key? {
-        readUInt16Prefixed().map(Array.init).flatMap { $0.isEmpty ? nil : Key($0) }
+    fileprivate mutating func readKey() -> GrepvineKey? {
+        readUInt16Prefixed().map(Array.init).flatMap { $0.isEmpty ? nil : GrepvineKey($0) }
     }
 }

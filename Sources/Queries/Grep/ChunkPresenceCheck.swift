@@ -8,13 +8,13 @@ import GrepvineStorage
 /// match. A collection is checked once after each change, by the first grep that covers it.
 struct ChunkPresenceCheck {
     /// The chunked collections that changed since they were last found complete.
-    private var unverified: Set<Key> = []
+    private var unverified: Set<GrepvineKey> = []
     /// The store's latest change to a chunked collection that `unverified` reflects.
     private var lastChange: UInt64 = 0
 
     /// Returns those of `partitions` in which a collection that the query covers is incomplete.
     mutating func incompletePartitions(
-        among partitions: PartitionSet, for query: GrepQuery, at time: WallTime,
+        among partitions: PartitionSet, for query: GrepQuery, at time: GrepvineTime,
         in store: borrowing RecordStore
     ) -> PartitionSet {
         var incomplete = PartitionSet()
@@ -44,7 +44,7 @@ struct ChunkPresenceCheck {
     }
 
     private static func hasAllChunks(
-        _ root: RecordView, of key: Key, in store: borrowing RecordStore
+        _ root: RecordView, of key: GrepvineKey, in store: borrowing RecordStore
     ) -> Bool {
         guard root.isFullRecordValid,
             let layout = CollectionTextLayout(.init(root.contentType, Array(root.value)))

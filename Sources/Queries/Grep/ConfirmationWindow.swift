@@ -3,8 +3,8 @@ import GrepvineScan
 
 /// A hit that a confirmation compares with the replicas' versions of its key.
 struct UnconfirmedHit: Equatable {
-    let key: Key
-    let version: Version
+    let key: GrepvineKey
+    let version: GrepvineVersion
     var recordTime: RecordTime?
 
     func position(in order: GrepQuery.Order) -> GrepPosition {

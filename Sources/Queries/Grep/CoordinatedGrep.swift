@@ -82,7 +82,7 @@ package struct CoordinatedGrep {
     var lastUse: Instant
     /// For each key that the query requires at a minimum version, the owners that have no record of
     /// it.
-    private var missingAt: [Key: Set<NodeID>] = [:]
+    private var missingAt: [GrepvineKey: Set<NodeID>] = [:]
     /// Partitions that were not searched completely.
     private(set) var missing = PartitionSet()
     private(set) var matchingLines = 0
@@ -185,7 +185,7 @@ package struct CoordinatedGrep {
     /// Once all owners of a key report this, the key counts as deleted, as it would for a read, and
     /// the requirement is dropped.
     mutating func recordKeys(
-        missing keys: [Key], at owner: NodeID, among owners: (Key) -> [NodeID]
+        missing keys: [GrepvineKey], at owner: NodeID, among owners: (GrepvineKey) -> [NodeID]
     ) {
         let required = Set(query.atLeast.map(\.key))
         for key in keys where required.contains(key) { missingAt[key, default: []].insert(owner) }

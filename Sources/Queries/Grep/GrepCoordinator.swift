@@ -53,12 +53,12 @@ package struct GrepCoordinator {
 /// could not be searched.
 extension GrepCoordinator {
     package mutating func begin(
-        _ query: GrepQuery, _ request: RequestID, deadline: Duration?, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ query: GrepQuery, _ request: RequestID, deadline: Duration?, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let topology = context.topology else { return }
         var (query, start) = (query, GrepPosition?.none)
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             try query.checkLimits()
             try checkConcurrency(query.restriction)
             // Whether a required version is met would reveal the version of a key out of scope.
@@ -75,7 +75,8 @@ extension GrepCoordinator {
             if case .jsonPath(let path) = query.grouping { _ = try JSONExtractor(path) }
             if let field = query.timeField { _ = try JSONExtractor.all(timeField: field) }
         } catch {
-            return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
+            return context.reply(
+                .failure(GrepvineFailure(.badPattern, error.description)), to: request)
         }
         guard clientStreamCount < context.limits.maxConcurrentGreps else {
             context.metrics.overloaded += 1
@@ -83,7 +84,7 @@ extension GrepCoordinator {
                 "too many concurrent greps on this node, the limit is"
                 + " \(context.limits.maxConcurrentGreps) (grep-max-concurrent); nothing was"
                 + " searched"
-            return context.reply(.failure(Failure(.overloaded, text)), to: request)
+            return context.reply(.failure(GrepvineFailure(.overloaded, text)), to: request)
         }
         context.metrics.grep.greps += 1
         if query.consistency == .quorum { context.metrics.grep.quorumGreps += 1 }
@@ -109,17 +110,17 @@ extension GrepCoordinator {
         streams[id] = stream
         search(
             query.partitions ?? PartitionSet(Partition.all), after: nil,
-            onAllOwners: query.options.searchesAllOwners, for: id, &context, replica)
-        scheduleTimer(id, &context)
-        pump(id, &context, replica)
+            onAllOwners: query.options.searchesAllOwners, for: id, context, replica)
+        scheduleTimer(id, context)
+        pump(id, context, replica)
     }
 
     /// Throws if this node already coordinates as many greps for the user as the user may have.
-    private func checkConcurrency(_ restriction: GrepRestriction?) throws(Failure) {
+    private func checkConcurrency(_ restriction: GrepRestriction?) throws(GrepvineFailure) {
         guard let restriction, let limit = restriction.maxConcurrent,
             streams.values.count(where: { $0.query.restriction?.user == restriction.user }) >= limit
         else { return }
-        throw Failure(
+        throw GrepvineFailure(
             .rateLimited,
             "too many concurrent greps of user \(restriction.user) on this node, the limit is"
                 + " \(limit); nothing was searched")
@@ -131,12 +132,12 @@ extension GrepCoordinator {
 
     /// Handles a client's request for the next batch.
     package mutating func next(
-        _ id: UInt64, _ request: RequestID, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ id: UInt64, _ request: RequestID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard isStream(id, of: request.session) else {
             let text = "grep stream \(id) has ended or was not opened on this connection"
-            return context.reply(.failure(Failure(.unknownStream, text)), to: request)
+            return context.reply(.failure(GrepvineFailure(.unknownStream, text)), to: request)
         }
         if let replaced = streams[id]?.pendingRequest {
             context.reply(.hits(GrepBatch(stream: id, hits: [])), to: replaced)
@@ -147,10 +148,10 @@ extension GrepCoordinator {
         if let lastReply = streams[id]?.lastReply {
             streams[id]?.batchLimit.record(delay: context.now.instant - lastReply)
         }
-        pump(id, &context, replica)
+        pump(id, context, replica)
     }
 
-    package mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
+    package mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: NodeContext) {
         guard isStream(id, of: request.session) else {
             return context.reply(
                 .hits(GrepBatch(stream: id, hits: [], summary: GrepSummary())), to: request)
@@ -159,14 +160,14 @@ extension GrepCoordinator {
         if let start = streams[id]?.startedAt {
             context.metrics.grep.durations.record(context.now.instant - start)
         }
-        closeStream(id, &context)
+        closeStream(id, context)
         context.reply(.hits(GrepBatch(stream: id, hits: [], summary: summary)), to: request)
     }
 
     /// Replies to the waiting client if any hits are ready, and requests the batches that the merge
     /// needs.
     private mutating func pump(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let id = streams[id]?.confirming?.grep ?? id
         guard let request = streams[id]?.pendingRequest else { return }
@@ -177,25 +178,25 @@ extension GrepCoordinator {
             counted != streams[id]?.entriesTaken
         {
             counted = streams[id]?.entriesTaken
-            if streams[id]?.isAtQuorum == true { confirmHits(of: id, &context, replica) }
+            if streams[id]?.isAtQuorum == true { confirmHits(of: id, context, replica) }
             hits = streams[id]?.take() ?? hits
         }
         guard let stream = streams[id] else { return }
         if stream.isDone {
-            closeStream(id, &context)
-            return context.reply(finalResponse(of: stream, id, hits, &context), to: request)
+            closeStream(id, context)
+            return context.reply(finalResponse(of: stream, id, hits, context), to: request)
         }
         if !hits.isEmpty || stream.deadline.isRenewalDue(at: context.now.instant) {
             streams[id]?.pendingRequest = nil
             streams[id]?.lastReply = context.now.instant
             context.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
         }
-        requestBatches(id, &context)
+        requestBatches(id, context)
     }
 
     private mutating func finalResponse(
         of stream: CoordinatedGrep, _ id: UInt64, _ hits: HitList,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> Response {
         let summary = summary(of: stream, context)
         for reason in summary.reasons { context.metrics.grep.incomplete[Int(reason.rawValue)] += 1 }
@@ -205,7 +206,7 @@ extension GrepCoordinator {
         }
         context.metrics.overloaded += 1
         return .failure(
-            Failure(
+            GrepvineFailure(
                 .overloaded,
                 "all replicas have reached their limit of concurrent searches"
                     + " (grep-max-concurrent); nothing was searched"))
@@ -213,7 +214,7 @@ extension GrepCoordinator {
 
     /// The final summary, with the names of the participating nodes and the cursor for the next
     /// page.
-    private func summary(of stream: CoordinatedGrep, _ context: borrowing NodeContext)
+    private func summary(of stream: CoordinatedGrep, _ context: NodeContext)
         -> GrepSummary
     {
         var summary = stream.finalSummary()
@@ -231,7 +232,7 @@ extension GrepCoordinator {
     /// Returns the cursor that resumes the query after `position`; nil if this node has no
     /// topology.
     package func cursor(
-        at position: GrepPosition, of query: GrepQuery, _ context: borrowing NodeContext
+        at position: GrepPosition, of query: GrepQuery, _ context: NodeContext
     ) -> String? {
         guard let cluster = context.topology?.clusterID else { return nil }
         var (position, query) = (position, query)
@@ -245,8 +246,8 @@ extension GrepCoordinator {
     }
 
     /// Runs a stream's periodic checks: idle client, grep deadline, timed-out searches and hedging.
-    package mutating func onStreamTimer(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    package mutating func handleStreamTimer(
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let stream = streams[id] else { return }
         // A stream of changes closes its own grep. It would otherwise lose the missing partitions.
@@ -255,22 +256,22 @@ extension GrepCoordinator {
             max(stream.lastUse, stream.lastReply) + context.timeouts.idleStream
                 <= context.now.instant
         {
-            return closeStream(id, &context)
+            return closeStream(id, context)
         }
         if stream.deadline.isRenewalDue(at: context.now.instant) {
-            pump(id, &context, replica)
+            pump(id, context, replica)
         } else if stream.deadline.current <= context.now.instant, stream.pendingRequest != nil {
             streams[id]?.stop()
-            return pump(id, &context, replica)
+            return pump(id, context, replica)
         }
-        failOverdueSearches(of: id, &context, replica)
-        keepSearchesOpen(of: id, &context)
-        if context.budget.hasWaiters { checkMemory(of: id, &context) }
-        hedge(id, &context, replica)
-        scheduleTimer(id, &context)
+        failOverdueSearches(of: id, context, replica)
+        keepSearchesOpen(of: id, context)
+        if context.budget.hasWaiters { checkMemory(of: id, context) }
+        hedge(id, context, replica)
+        scheduleTimer(id, context)
     }
 
-    private mutating func scheduleTimer(_ id: UInt64, _ context: inout NodeContext) {
+    private mutating func scheduleTimer(_ id: UInt64, _ context: NodeContext) {
         guard let stream = streams[id] else { return }
         let slow = stream.nextHedgeTime(minDelay: context.timeouts.grepHedge) ?? .distantFuture
         let times = [
@@ -280,18 +281,18 @@ extension GrepCoordinator {
         context.timers.add(.grepStream(id), due: wakeTime)
     }
 
-    package mutating func closeStream(_ id: UInt64, _ context: inout NodeContext) {
+    package mutating func closeStream(_ id: UInt64, _ context: NodeContext) {
         guard let stream = streams.removeValue(forKey: id) else { return }
         context.budget.release(MemoryHolder(.greps, session: stream.session, number: id))
-        cancelSearches(stream.sources.filter { !$0.isFinished }, &context)
+        cancelSearches(stream.sources.filter { !$0.isFinished }, context)
         for source in stream.sources { streamIDBySearch[source.search] = nil }
-        if let confirmation = stream.confirmationID { closeStream(confirmation, &context) }
+        if let confirmation = stream.confirmationID { closeStream(confirmation, context) }
     }
 
     /// Closes all streams of a disconnected client.
-    package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
+    package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
         for id in streams.keys.sorted() where streams[id]?.session == session {
-            closeStream(id, &context)
+            closeStream(id, context)
         }
     }
 }
@@ -304,7 +305,7 @@ extension GrepCoordinator {
         _ partitions: PartitionSet, after: GrepPosition?, onAllOwners: Bool = false,
         attempts: FailedSearchAttempts = FailedSearchAttempts(),
         because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let (assignments, missing) =
             if let stream = streams[id], stream.isAtQuorum {
@@ -317,9 +318,9 @@ extension GrepCoordinator {
         if attempts.stale.isEmpty {
             streams[id]?.markMissing(missing, reason)
         } else if !missing.isEmpty {
-            deferSearch(missing, after: after, attempts: attempts, for: id, &context, replica)
+            deferSearch(missing, after: after, attempts: attempts, for: id, context, replica)
         }
-        open(assignments, after: after, attempts: attempts, for: id, &context)
+        open(assignments, after: after, attempts: attempts, for: id, context)
     }
 
     /// Picks a live owner for each partition, preferring responsive ones. Also returns the
@@ -327,7 +328,7 @@ extension GrepCoordinator {
     func assign(
         _ partitions: PartitionSet, toAllOwners: Bool = false, cost: SearchCost = SearchCost(),
         excluding: [NodeID],
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
         guard let topology = context.topology else { return ([:], partitions) }
         let elements = partitions.elements
@@ -346,7 +347,7 @@ extension GrepCoordinator {
     mutating func open(
         _ assignments: [NodeID: PartitionSet], after: GrepPosition?, attempts: FailedSearchAttempts,
         hedgeOf: UInt64? = nil,
-        for id: UInt64, _ context: inout NodeContext
+        for id: UInt64, _ context: NodeContext
     ) {
         for (owner, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
             let search = context.nextID()
@@ -359,7 +360,7 @@ extension GrepCoordinator {
                     owner: owner, attempts: attempts, partitions: partitions, search: search,
                     last: after, requestedAt: context.now.instant,
                     deadline: end, hedgeOf: hedgeOf, epoch: context.epoch, allowance: allowance))
-            countMemory(of: id, &context)
+            countMemory(of: id, context)
             streamIDBySearch[search] = id
             hedging.budget.recordRequest()
             var message = GrepOpenMessage(
@@ -370,14 +371,14 @@ extension GrepCoordinator {
                 partitions.contains(Partition(of: hit.key))
                     && after?.precedes(hit.position(in: stream.query.order)) != false
             }
-            send(message, as: search, to: owner, until: stream.deadline.latest, &context)
+            send(message, as: search, to: owner, until: stream.deadline.latest, context)
         }
     }
 
     /// The deadline for an owner's next batch. The local search may take until the grep's deadline,
     /// because this node can be busy but not dead; hedging covers a slow local search.
     private func batchDeadline(
-        with owner: NodeID, for id: UInt64, _ context: borrowing NodeContext
+        with owner: NodeID, for id: UInt64, _ context: NodeContext
     ) -> Instant {
         let end = context.now.instant + context.timeouts.operation
         return owner == context.id ? max(end, streams[id]?.deadline.latest ?? end) : end
@@ -385,21 +386,21 @@ extension GrepCoordinator {
 
     private mutating func send(
         _ message: GrepOpenMessage, as search: UInt64, to owner: NodeID, until deadline: Instant,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         let outer = context.enter(span(ofSearch: search))
         defer { context.enter(outer) }
         if !context.send(message, search, to: owner, deadline: deadline) {
-            context.events.append(.searchSendFailed(search))
+            context.emit(.searchSendFailed(search))
         }
     }
 
     /// Handles a batch from a replica, ignoring duplicates and batches of ended searches.
     ///
     /// - Parameter epoch: The replica's epoch when it sent the batch.
-    package mutating func onGrepBatch(
-        _ batch: GrepBatchMessage, of search: UInt64, epoch: UInt64, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+    package mutating func handleGrepBatch(
+        _ batch: GrepBatchMessage, of search: UInt64, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let id = streamIDBySearch[search],
             let index = streams[id]?.source(of: search),
@@ -411,22 +412,22 @@ extension GrepCoordinator {
             context.spans.call(CallID(.grep, search), to: source.owner)?.end(batch.state.errorType)
         }
         if let reason = batch.state.isRejection ? batch.state.reason : nil {
-            return fail(search: search, because: reason, &context, replica)
+            return fail(search: search, because: reason, context, replica)
         }
         streams[id]?.receive(batch, from: index, now: context.now.instant)
         streams[streams[id]?.confirming?.grep ?? id]?.deadline.recordProgress()
-        resolveHedge(id, index, batch, &context, replica)
+        resolveHedge(id, index, batch, context, replica)
         if source.hedgeOf == nil {
-            reassign(batch.skipped.unavailable, of: source, at: epoch, for: id, &context, replica)
-            reassignStale(batch.skipped, of: source, for: id, &context, replica)
+            reassign(batch.skipped.unavailable, of: source, at: epoch, for: id, context, replica)
+            reassignStale(batch.skipped, of: source, for: id, context, replica)
         }
-        pump(id, &context, replica)
+        pump(id, context, replica)
     }
 
     /// Reassigns the partitions that a replica skipped as stale to other owners.
     private mutating func reassignStale(
         _ skipped: SkippedPartitions, of source: CoordinatedGrep.ReplicaSearch, for id: UInt64,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard !skipped.stale.isEmpty else { return }
         let topology = context.topology
@@ -436,13 +437,13 @@ extension GrepCoordinator {
         search(
             skipped.stale, after: source.last, attempts: source.attempts.stale(source.owner),
             for: id,
-            &context, replica)
+            context, replica)
     }
 
     /// Fails the searches whose batch is overdue. An owner that still sends other frames is only
     /// slow, so unless others can take over, the grep waits until the owner closes the search.
     private mutating func failOverdueSearches(
-        of id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let grace = context.gossip.gracePeriod
         for source in streams[id]?.sources ?? []
@@ -455,12 +456,12 @@ extension GrepCoordinator {
             let others = replacements(
                 for: source, of: stream, excluding: excluded, context, replica)
             if isSlow, others == nil { continue }
-            fail(search: source.search, &context, replica)
+            fail(search: source.search, context, replica)
         }
     }
 
     /// The members that may be unable to search: the unreachable, suspected and recovering ones.
-    private func doubtfulMembers(_ context: borrowing NodeContext) -> [NodeID] {
+    private func doubtfulMembers(_ context: NodeContext) -> [NodeID] {
         (context.topology?.members ?? []).map(\.id).filter { id in
             let member = context.gossip.member(id)
             return id != context.id && !context.isReachable(id) || member?.liveness == .suspect
@@ -471,7 +472,7 @@ extension GrepCoordinator {
     /// Assigns the partitions of a search to other owners. Returns nil unless that covers all.
     private func replacements(
         for source: CoordinatedGrep.ReplicaSearch, of stream: CoordinatedGrep, excluding: [NodeID],
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> [NodeID: PartitionSet]? {
         let (assignments, missing) =
             stream.isAtQuorum
@@ -484,7 +485,7 @@ extension GrepCoordinator {
 
     /// Keeps replicas from closing their searches as idle while the grep waits for memory or for a
     /// slower replica. A request for a batch that has been sent has no other effect.
-    mutating func keepSearchesOpen(of id: UInt64, _ context: inout NodeContext) {
+    mutating func keepSearchesOpen(of id: UInt64, _ context: NodeContext) {
         // A follower that has stopped reading must not hold the replicas' snapshots.
         guard streams[streams[id]?.confirming?.grep ?? id]?.pendingRequest != nil else { return }
         let now = context.now.instant
@@ -501,7 +502,7 @@ extension GrepCoordinator {
     /// (rule G2).
     package mutating func fail(
         search: UInt64, because reason: GrepSummary.IncompleteReason = .unreachable,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let id = streamIDBySearch.removeValue(forKey: search),
             let index = streams[id]?.source(of: search),
@@ -509,7 +510,7 @@ extension GrepCoordinator {
         else { return }
         context.spans.call(CallID(.grep, search), to: source.owner)?.end(.unavailable)
         if let slow = source.hedgeOf {
-            cancelSearches(streams[id]?.dropHedges(of: slow) ?? [], &context)
+            cancelSearches(streams[id]?.dropHedges(of: slow) ?? [], context)
             return
         }
         context.metrics.grep.replans += 1
@@ -518,43 +519,42 @@ extension GrepCoordinator {
             self.search(
                 source.partitions, after: source.last,
                 attempts: source.attempts.failed([source.owner]),
-                because: reason, for: id, &context, replica)
+                because: reason, for: id, context, replica)
         }
-        pump(id, &context, replica)
+        pump(id, context, replica)
     }
 
     package mutating func linkDown(
-        _ owner: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in streams.keys.sorted() {
             for source in streams[id]?.sources ?? [] where source.owner == owner {
-                fail(search: source.search, &context, replica)
+                fail(search: source.search, context, replica)
             }
         }
         for (id, search) in localSearches.sorted(by: { $0.key < $1.key }) where search.peer == owner
         {
-            closeSearch(id, &context)
+            closeSearch(id, context)
         }
     }
 
-    private mutating func requestNextBatch(_ id: UInt64, _ index: Int, _ context: inout NodeContext)
-    {
+    private mutating func requestNextBatch(_ id: UInt64, _ index: Int, _ context: NodeContext) {
         guard let source = streams[id]?.sources[index], !source.isWaiting, !source.isFinished
         else { return }
         let end = batchDeadline(with: source.owner, for: id, context)
         streams[id]?.wait(for: index, since: context.now.instant, until: end)
         let allowance = max(source.allowance, context.budget.spareGrepAllowance)
         streams[id]?.sources[index].allowance = allowance
-        countMemory(of: id, &context)
+        countMemory(of: id, context)
         let message = GrepNextMessage(batch: source.batchesReceived, allowance: allowance)
         if !context.send(message, source.search, to: source.owner) {
-            context.events.append(.searchSendFailed(source.search))
+            context.emit(.searchSendFailed(source.search))
         }
     }
 
     /// Cancels the searches on their replicas.
     mutating func cancelSearches(
-        _ sources: [CoordinatedGrep.ReplicaSearch], _ context: inout NodeContext
+        _ sources: [CoordinatedGrep.ReplicaSearch], _ context: NodeContext
     ) {
         for source in sources {
             streamIDBySearch[source.search] = nil
@@ -572,13 +572,13 @@ extension GrepCoordinator {
     /// - Parameter epoch: The replica's epoch when it replied.
     private mutating func reassign(
         _ partitions: PartitionSet, of source: CoordinatedGrep.ReplicaSearch, at epoch: UInt64,
-        for id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        for id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard !partitions.isEmpty, let topology = context.topology else { return }
         let onAllOwners = streams[id]?.query.options.searchesAllOwners ?? false
         let moved = PartitionSet(
             partitions.elements.filter { topology.changedAt($0) > source.epoch })
-        search(moved, after: source.last, onAllOwners: onAllOwners, for: id, &context, replica)
+        search(moved, after: source.last, onAllOwners: onAllOwners, for: id, context, replica)
         var remaining = partitions
         remaining.subtract(moved)
         guard !remaining.isEmpty else { return }
@@ -589,24 +589,24 @@ extension GrepCoordinator {
         else {
             return search(
                 remaining, after: source.last, attempts: source.attempts.failed([source.owner]),
-                for: id, &context, replica)
+                for: id, context, replica)
         }
         guard epoch < source.epoch else {
             return addDeferredSearch(
                 remaining, after: source.last, attempts: attempts, untilEpoch: epoch,
-                onAllOwners: onAllOwners, for: id, &context)
+                onAllOwners: onAllOwners, for: id, context)
         }
         context.sendTopology(to: source.owner)
         open(
-            [source.owner: remaining], after: source.last, attempts: attempts, for: id, &context)
+            [source.owner: remaining], after: source.last, attempts: attempts, for: id, context)
     }
 
     /// Resumes the searches that have waited for the topology that the node has just adopted.
-    package mutating func reroute(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    package mutating func reroute(_ context: NodeContext, _ replica: LocalReplica) {
         for id in streams.keys.sorted() {
             for source in streams[id]?.sources ?? []
             where source.isDeferred && !source.isFinished && source.epoch <= context.epoch {
-                resumeDeferredSearch(source.search, &context, replica)
+                resumeDeferredSearch(source.search, context, replica)
             }
         }
     }
@@ -617,7 +617,7 @@ extension GrepCoordinator {
 extension GrepCoordinator {
     /// Starts hedged searches on other replicas for each slow search, within the hedging budget.
     private mutating func hedge(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let minDelay = context.timeouts.grepHedge
         guard let stream = streams[id] else { return }
@@ -639,21 +639,21 @@ extension GrepCoordinator {
             streams[id]?.markHedged(source.search)
             open(
                 assignments, after: source.last, attempts: attempts, hedgeOf: source.search,
-                for: id, &context)
+                for: id, context)
         }
     }
 
     /// Cancels the losing searches if this batch decides a hedge race.
     private mutating func resolveHedge(
-        _ id: UInt64, _ index: Int, _ batch: GrepBatchMessage, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ id: UInt64, _ index: Int, _ batch: GrepBatchMessage, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let (lost, won) = streams[id]?.resolveHedge(index, batch) else { return }
         if won { context.metrics.grep.hedgesWon += 1 }
-        cancelSearches(lost, &context)
+        cancelSearches(lost, context)
         guard won, streams[id]?.isAtQuorum == true, let slow = lost.first else { return }
         // A hedge may run on an owner that has meanwhile taken another place in the quorum.
-        search(slow.partitions, after: nil, attempts: slow.attempts, for: id, &context, replica)
+        search(slow.partitions, after: nil, attempts: slow.attempts, for: id, context, replica)
     }
 }
 
@@ -665,7 +665,7 @@ extension GrepCoordinator {
     private mutating func deferSearch(
         _ partitions: PartitionSet, after: GrepPosition?, attempts: FailedSearchAttempts,
         for id: UInt64,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard !attempts.allowsStale else { return }
         let delay = context.timeouts.retry
@@ -676,10 +676,10 @@ extension GrepCoordinator {
             var finalAttempt = FailedSearchAttempts(failed: attempts.failed)
             finalAttempt.allowsStale = true
             return search(
-                partitions, after: after, attempts: finalAttempt, for: id, &context, replica)
+                partitions, after: after, attempts: finalAttempt, for: id, context, replica)
         }
         let retry = FailedSearchAttempts(failed: attempts.failed, staleSince: since)
-        addDeferredSearch(partitions, after: after, attempts: retry, for: id, &context)
+        addDeferredSearch(partitions, after: after, attempts: retry, for: id, context)
     }
 
     /// Adds a placeholder that is assigned after the retry interval, or once the node has adopted
@@ -688,7 +688,7 @@ extension GrepCoordinator {
     private mutating func addDeferredSearch(
         _ partitions: PartitionSet, after: GrepPosition?, attempts: FailedSearchAttempts,
         untilEpoch epoch: UInt64 = .max, onAllOwners: Bool = false, for id: UInt64,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         let search = context.nextID()
         streams[id]?.add(
@@ -702,7 +702,7 @@ extension GrepCoordinator {
     }
 
     package mutating func resumeDeferredSearch(
-        _ search: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ search: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let id = streamIDBySearch.removeValue(forKey: search),
             let index = streams[id]?.source(of: search),
@@ -710,18 +710,18 @@ extension GrepCoordinator {
         else { return }
         streams[id]?.end(index)
         if let stream = streams[id], prefersQuorum(for: source, of: stream, context) {
-            cancelSearches(stream.sources.filter { !$0.isFinished }, &context)
+            cancelSearches(stream.sources.filter { !$0.isFinished }, context)
             for source in stream.sources { streamIDBySearch[source.search] = nil }
             streams[id]?.raiseToQuorum(hashSeed: replica.store.configuration.seed)
             context.metrics.grep.quorumGreps += 1
             let partitions = stream.query.partitions ?? PartitionSet(Partition.all)
-            self.search(partitions, after: nil, for: id, &context, replica)
+            self.search(partitions, after: nil, for: id, context, replica)
         } else {
             self.search(
                 source.partitions, after: source.last, onAllOwners: source.resumesOnAllOwners,
-                attempts: source.attempts, for: id, &context, replica)
+                attempts: source.attempts, for: id, context, replica)
         }
-        pump(id, &context, replica)
+        pump(id, context, replica)
     }
 
     /// Whether a grep at ONE should continue at QUORUM instead of retrying a deferred search. Nodes
@@ -729,7 +729,7 @@ extension GrepCoordinator {
     /// acknowledged write (rule G5). It scans more, so a grep with a byte limit stays at ONE.
     private func prefersQuorum(
         for deferred: CoordinatedGrep.ReplicaSearch, of stream: CoordinatedGrep,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> Bool {
         // A quorum is no more likely than one owner to have a version that the client requires.
         var behind = deferred.partitions
@@ -768,8 +768,8 @@ extension GrepCoordinator {
     /// - Parameter replaced: A slow search that the new ones may replace.
     private func assignQuorums(
         _ partitions: PartitionSet, of stream: CoordinatedGrep, excluding: [NodeID],
-        replacing replaced: UInt64? = nil, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        replacing replaced: UInt64? = nil, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
         guard let topology = context.topology else { return ([:], partitions) }
         let elements = partitions.elements
@@ -790,13 +790,13 @@ extension GrepCoordinator {
 
     /// Confirms merged hits until the first one may be returned, or a replica has to reply.
     private mutating func confirmHits(
-        of id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         while streams[id]?.window.isReady == false {
             if let confirmation = streams[id]?.confirmationID {
-                guard collect(confirmation, for: id, &context) else { return }
+                guard collect(confirmation, for: id, context) else { return }
             } else {
-                guard streams[id]?.window.isEmpty == true, fillWindow(of: id, &context, replica)
+                guard streams[id]?.window.isEmpty == true, fillWindow(of: id, context, replica)
                 else { return }
             }
         }
@@ -805,7 +805,7 @@ extension GrepCoordinator {
     /// Fills the window, and starts its confirmation if it needs one. Returns whether there were
     /// any hits.
     private mutating func fillWindow(
-        of id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let topology = context.topology else { return false }
         let bugs = context.configuration.plantedBugs
@@ -822,14 +822,14 @@ extension GrepCoordinator {
         context.metrics.grep.confirmations += 1
         context.metrics.grep.unconfirmedHits += UInt64(hits.count)
         let partitions = PartitionSet(hits.map { Partition(of: $0.key) })
-        search(partitions, after: nil, for: confirmationID, &context, replica)
-        scheduleTimer(confirmationID, &context)
+        search(partitions, after: nil, for: confirmationID, context, replica)
+        scheduleTimer(confirmationID, context)
         return true
     }
 
     /// Applies the results that a confirmation has ready. Returns false if it has to wait.
     private mutating func collect(
-        _ confirmationID: UInt64, for id: UInt64, _ context: inout NodeContext
+        _ confirmationID: UInt64, for id: UInt64, _ context: NodeContext
     ) -> Bool {
         guard let results = streams[confirmationID]?.take(),
             let confirmation = streams[confirmationID]
@@ -838,7 +838,7 @@ extension GrepCoordinator {
         context.metrics.grep.supersededHits += UInt64(results.count)
         if confirmation.isDone {
             streams[id]?.confirmationID = nil
-            closeStream(confirmationID, &context)
+            closeStream(confirmationID, context)
             return true
         }
         return !results.isEmpty
@@ -851,7 +851,7 @@ extension LocalReplica {
     func newerVersions(
         than hits: [UnconfirmedHit], in order: GrepQuery.Order,
         skipped: inout SkippedPartitions,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> [NewerVersion] {
         var versions: [NewerVersion] = []
         for hit in hits {
@@ -892,24 +892,24 @@ extension GrepCoordinator {
     /// Starts a search of the requested partitions that this node owns and has up to date, and
     /// reports the rest as skipped. The minimum key versions that the query requires are checked
     /// here, and the snapshot that is searched includes them.
-    package mutating func onGrepOpen(
+    package mutating func handleGrepOpen(
         _ message: GrepOpenMessage, _ request: UInt64, from peer: NodeID, epoch: UInt64,
         budget: Duration,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard localSearchID(of: peer, request: request) == nil else { return }
         // Replying at once shows the coordinator that this node was behind it.
         guard epoch <= context.epoch else {
             let skipped = SkippedPartitions(unavailable: message.partitions)
             let batch = GrepBatchMessage(.complete, skipped: skipped)
-            return deliver(batch, of: request, to: peer, &context)
+            return deliver(batch, of: request, to: peer, context)
         }
         // Each search that was admitted may need a confirmation to finish.
         let limit = context.limits.maxConcurrentSearches
         guard localSearches.count / (message.unconfirmed == nil ? 1 : 2) < limit else {
             context.metrics.overloaded += 1
             context.metrics.grep.searchesRejected += 1
-            return deliver(GrepBatchMessage(.overloaded), of: request, to: peer, &context)
+            return deliver(GrepBatchMessage(.overloaded), of: request, to: peer, context)
         }
         var skipped = skippedPartitions(of: message, epoch: epoch, context, replica)
         var partitions = message.partitions
@@ -926,7 +926,7 @@ extension GrepCoordinator {
         if let newer, newer.allSatisfy({ $0.location == nil }) {
             let hits = HitList(newer.map(\.retraction))
             let batch = GrepBatchMessage(.complete, skipped: skipped, hits: hits)
-            return deliver(batch, of: request, to: peer, &context)
+            return deliver(batch, of: request, to: peer, context)
         }
         // The minimum key versions that the query requires were checked above. Removing them lets
         // otherwise identical searches share a scan.
@@ -955,13 +955,13 @@ extension GrepCoordinator {
             task.compiled = streams[stream]?.compiled.take()
         }
         (task.allowance, task.hashSeed) = (message.allowance, replica.store.configuration.seed)
-        context.effects.append(.search(task))
+        context.perform(.search(task))
     }
 
     /// The partitions that this node declines to search for a coordinator in `epoch`.
     func skippedPartitions(
-        of message: GrepOpenMessage, epoch: UInt64, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        of message: GrepOpenMessage, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> SkippedPartitions {
         var skipped = SkippedPartitions()
         // The destination of a move and a replica that has missed writes count towards a quorum.
@@ -999,19 +999,19 @@ extension GrepCoordinator {
     }
 
     /// The lower of the query's and this node's limit on scanned bytes; nil if neither has one.
-    func maxBytes(for query: GrepQuery, _ context: borrowing NodeContext) -> Int? {
+    func maxBytes(for query: GrepQuery, _ context: NodeContext) -> Int? {
         guard let nodeLimit = context.limits.maxSearchBytes else { return query.maxBytes }
         return min(query.maxBytes ?? nodeLimit, nodeLimit)
     }
 
     /// Handles a request for the next batch. Duplicate and reordered requests are recognised by the
     /// batch number, and only keep the search open.
-    package mutating func onGrepNext(
+    package mutating func handleGrepNext(
         _ message: GrepNextMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard let id = localSearchID(of: peer, request: request) else {
-            return deliver(GrepBatchMessage(.unavailable), of: request, to: peer, &context)
+            return deliver(GrepBatchMessage(.unavailable), of: request, to: peer, context)
         }
         localSearches[id]?.lastUse = context.now.instant
         guard localSearches[id]?.isBatchRequested == false,
@@ -1020,42 +1020,42 @@ extension GrepCoordinator {
         localSearches[id]?.isBatchRequested = true
         let next = NodeEffect.searchNext(id, allowance: message.allowance)
         if let report = localSearches[id]?.prefetched.take() {
-            if !report.state.isFinal { context.effects.append(next) }
-            deliver(report, &context)
+            if !report.state.isFinal { context.perform(next) }
+            deliver(report, context)
         } else {
-            context.effects.append(next)
+            context.perform(next)
         }
     }
 
-    package mutating func onGrepCancel(
-        _ request: UInt64, from peer: NodeID, _ context: inout NodeContext
+    package mutating func handleGrepCancel(
+        _ request: UInt64, from peer: NodeID, _ context: NodeContext
     ) {
         guard let id = localSearchID(of: peer, request: request) else { return }
-        closeSearch(id, &context)
+        closeSearch(id, context)
     }
 
-    mutating func closeSearch(_ id: UInt64, _ context: inout NodeContext) {
+    mutating func closeSearch(_ id: UInt64, _ context: NodeContext) {
         guard let search = localSearches.removeValue(forKey: id) else { return }
         search.span?.end()
-        context.effects.append(.searchCancel(id))
+        context.perform(.searchCancel(id))
     }
 
     /// Sends a batch from the search thread to the coordinator, or buffers it until the coordinator
     /// requests it.
-    package mutating func onSearched(
-        _ report: SearchResultBatch, _ context: inout NodeContext, _ replica: inout LocalReplica
+    package mutating func handleSearched(
+        _ report: SearchResultBatch, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        recordMetrics(report, &context)
-        if let corrupt = report.corruptSegment { replica.salvage(corrupt, &context) }
+        recordMetrics(report, context)
+        if let corrupt = report.corruptSegment { replica.salvage(corrupt, context) }
         guard !report.isCancelled, let search = localSearches[report.id] else { return }
         guard search.isBatchRequested else {
             localSearches[report.id]?.prefetched = report
             return
         }
-        deliver(report, &context)
+        deliver(report, context)
     }
 
-    private mutating func deliver(_ report: SearchResultBatch, _ context: inout NodeContext) {
+    private mutating func deliver(_ report: SearchResultBatch, _ context: NodeContext) {
         guard let search = localSearches[report.id] else { return }
         localSearches[report.id]?.isBatchRequested = false
         localSearches[report.id]?.batchesSent += 1
@@ -1070,11 +1070,11 @@ extension GrepCoordinator {
             hits: report.hits)
         (batch.isTruncated, batch.neededBytes) = (report.isTruncated, report.neededBytes)
         batch.isBudgetExhausted = report.isBudgetExhausted
-        deliver(batch, of: search.request, to: search.peer, &context)
+        deliver(batch, of: search.request, to: search.peer, context)
     }
 
     /// Adds a finished or cancelled search to the metrics.
-    private mutating func recordMetrics(_ report: SearchResultBatch, _ context: inout NodeContext) {
+    private mutating func recordMetrics(_ report: SearchResultBatch, _ context: NodeContext) {
         guard report.state.isFinal || report.isCancelled else { return }
         if report.isCancelled { context.metrics.grep.searchesCancelled += 1 }
         if report.state == .byteLimitReached { context.metrics.grep.searchesOutOfBytes += 1 }
@@ -1088,17 +1088,17 @@ extension GrepCoordinator {
     }
 
     private func deliver(
-        _ batch: GrepBatchMessage, of request: UInt64, to peer: NodeID, _ context: inout NodeContext
+        _ batch: GrepBatchMessage, of request: UInt64, to peer: NodeID, _ context: NodeContext
     ) {
         _ = context.send(batch, request, to: peer)
     }
 
     /// Closes a search whose coordinator has requested no batch within the idle timeout.
-    package mutating func onSearchTimer(_ id: UInt64, _ context: inout NodeContext) {
+    package mutating func handleSearchTimer(_ id: UInt64, _ context: NodeContext) {
         guard let search = localSearches[id] else { return }
         let end = search.lastUse + context.timeouts.idleStream
         if end <= context.linkTime(of: search.peer) {
-            closeSearch(id, &context)
+            closeSearch(id, context)
         } else {
             let retry = context.now.instant + context.timeouts.retry
             context.timers.add(.localSearch(id), due: end > context.now.instant ? end : retry)
@@ -1108,7 +1108,7 @@ extension GrepCoordinator {
 
 extension SearchState {
     /// The `error.type` of a search that ends in this state; nil if it has not failed.
-    var errorType: Failure.Code? {
+    var errorType: GrepvineFailure.Code? {
         switch self {
         case .timedOut: .timedOut
         case .unavailable: .unavailable
@@ -1126,7 +1126,7 @@ extension SearchState {
 /// Replicas reserve nothing, so greps on different nodes never wait for each other.
 extension GrepCoordinator {
     /// Requests the batches that a grep and its confirmation need, once there is memory for them.
-    package mutating func requestBatches(_ id: UInt64, _ context: inout NodeContext) {
+    package mutating func requestBatches(_ id: UInt64, _ context: NodeContext) {
         guard let holder = memoryHolder(of: id), !context.budget.isWaiting(holder) else { return }
         let (held, missing) = memory(of: id)
         if missing > 0 {
@@ -1140,19 +1140,19 @@ extension GrepCoordinator {
         context.budget.hold(held + missing, for: holder)
         for part in parts(of: id) {
             for index in streams[part]?.sourcesToFetch ?? [] {
-                requestNextBatch(part, index, &context)
+                requestNextBatch(part, index, context)
             }
         }
     }
 
     /// Brings the holder of a grep or a confirmation up to date.
-    private func countMemory(of id: UInt64, _ context: inout NodeContext) {
+    private func countMemory(of id: UInt64, _ context: NodeContext) {
         guard let holder = memoryHolder(of: id) else { return }
         context.budget.hold(memory(of: holder.number).held, for: holder)
     }
 
     /// Frees the memory of an idle grep that keeps others waiting.
-    private mutating func checkMemory(of id: UInt64, _ context: inout NodeContext) {
+    private mutating func checkMemory(of id: UInt64, _ context: NodeContext) {
         guard let holder = memoryHolder(of: id), let grep = streams[holder.number] else { return }
         let (now, timeout) = (context.now.instant, ClientEviction.stallTimeout)
         guard now - max(grep.lastUse, grep.lastReply) >= timeout else { return }
@@ -1160,12 +1160,12 @@ extension GrepCoordinator {
             guard context.budget.starvation(causedBy: grep.session, at: now) >= timeout
             else { return }
             context.budget.release(holder)
-            restartLargeSearches(of: id, &context)
+            restartLargeSearches(of: id, context)
         } else if context.budget.isWaiting(holder) {
             guard mayExceed(context.budget, for: grep.session) else { return }
             context.budget.release(holder)
             for part in parts(of: holder.number) { streams[part]?.grantMissingBytes() }
-            requestBatches(holder.number, &context)
+            requestBatches(holder.number, context)
         }
     }
 
@@ -1181,7 +1181,7 @@ extension GrepCoordinator {
     }
 
     /// Discards large batches, and opens their searches again after the last key merged.
-    private mutating func restartLargeSearches(of id: UInt64, _ context: inout NodeContext) {
+    private mutating func restartLargeSearches(of id: UInt64, _ context: NodeContext) {
         guard let stream = streams[id] else { return }
         let minBytes = 4 * context.budget.spareGrepAllowance
         for (index, source) in stream.sources.enumerated()
@@ -1189,13 +1189,13 @@ extension GrepCoordinator {
             streams[id]?.merger.discardBuffered(index)
             guard !source.isFinished || stream.merger.hasBufferedHits(index) else { continue }
             let hedges = streams[id]?.dropHedges(of: source.search) ?? []
-            cancelSearches(hedges + [source], &context)
+            cancelSearches(hedges + [source], context)
             streams[id]?.abandon(index)
             open(
                 [source.owner: source.partitions], after: stream.merger.last,
-                attempts: source.attempts, for: id, &context)
+                attempts: source.attempts, for: id, context)
         }
-        countMemory(of: id, &context)
+        countMemory(of: id, context)
     }
 
     private func memoryHolder(of id: UInt64) -> MemoryHolder? {

@@ -9,8 +9,8 @@ package struct GrepCursor: Equatable {
     var position: GrepPosition
     /// The query's bounds on the age, converted to absolute times for the first page. A relative
     /// age such as "one hour" would shift between pages.
-    var notBefore: WallTime?
-    var before: WallTime?
+    var notBefore: GrepvineTime?
+    var before: GrepvineTime?
 
     private static let format: UInt8 = 1
 
@@ -36,7 +36,7 @@ package struct GrepCursor: Equatable {
     }
 
     /// Decodes a client's cursor. Throws unless this cluster issued it for the same query.
-    init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(Failure) {
+    init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(GrepvineFailure) {
         guard text.utf8.count <= GrepQuery.maxCursorLength,
             let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
@@ -48,11 +48,11 @@ package struct GrepCursor: Equatable {
         else { throw Self.invalid }
         guard fingerprint == Self.fingerprint(of: query, cluster) else { throw Self.queryMismatch }
         self.position = position
-        notBefore = start == 0 ? nil : WallTime(milliseconds: start - 1)
-        before = end == 0 ? nil : WallTime(milliseconds: end - 1)
+        notBefore = start == 0 ? nil : GrepvineTime(milliseconds: start - 1)
+        before = end == 0 ? nil : GrepvineTime(milliseconds: end - 1)
     }
 
-    init(_ position: GrepPosition, notBefore: WallTime?, before: WallTime? = nil) {
+    init(_ position: GrepPosition, notBefore: GrepvineTime?, before: GrepvineTime? = nil) {
         self.position = position
         (self.notBefore, self.before) = (notBefore, before)
     }
@@ -64,7 +64,7 @@ package struct GrepCursor: Equatable {
         (query.limit, query.cursor) = (nil, nil)
         (query.maxBytes, query.maxReplyBytes) = (nil, nil)
         (query.atLeast, query.renewsTimeout) = ([], false)
-        let anyTime = WallTime(milliseconds: 1)
+        let anyTime = GrepvineTime(milliseconds: 1)
         query.filter.resolveAges(at: anyTime)
         if query.filter.notBefore != nil { query.filter.notBefore = anyTime }
         if query.filter.before != nil { query.filter.before = anyTime }
@@ -75,10 +75,10 @@ package struct GrepCursor: Equatable {
         CursorSeal("grepvine grep cursor", cluster: cluster)
     }
 
-    static let invalid = Failure(
+    static let invalid = GrepvineFailure(
         .badCursor,
         "cursor is corrupt or was issued by another cluster; restart the query without it")
-    static let queryMismatch = Failure(
+    static let queryMismatch = GrepvineFailure(
         .badCursor,
         "cursor belongs to another query; only the limit, byte budgets and timeout may"
             + " change between pages")
@@ -86,7 +86,9 @@ package struct GrepCursor: Equatable {
 
 extension GrepQuery {
     /// Makes the time bounds absolute, and removes the cursor. Returns the cursor's position.
-    mutating func resolve(at now: WallTime, cluster: NodeID) throws(Failure) -> GrepPosition? {
+    mutating func resolve(at now: GrepvineTime, cluster: NodeID) throws(GrepvineFailure)
+        -> GrepPosition?
+    {
         filter.resolveAges(at: now)
         guard let text = cursor.take() else { return nil }
         let cursor = try GrepCursor(text, for: self, cluster: cluster)

@@ -115,12 +115,15 @@ extension [UnconfirmedHit] {
         guard let count = reader.readUInt32(), count <= GrepQuery.maxKeyVersions else { return nil }
         self = []
         for _ in 0..<count {
-            guard let key = reader.readUInt16Prefixed(), (1...Key.maxLength).contains(key.count),
+            guard let key = reader.readUInt16Prefixed(),
+                (1...GrepvineKey.maxLength).contains(key.count),
                 let version = reader.readVersion(),
                 let time = reader.readUInt64().flatMap(Int64.init(exactly:))
             else { return nil }
             let recordTime = RecordTime(nanoseconds: time - 1)
-            append(UnconfirmedHit(key: Key([UInt8](key)), version: version, recordTime: recordTime))
+            append(
+                UnconfirmedHit(
+                    key: GrepvineKey([UInt8](key)), version: version, recordTime: recordTime))
         }
     }
 }
@@ -138,7 +141,8 @@ extension GrepPosition {
             let line = reader.readCount(),
             let matchingLines = reader.readCount()
         else { return nil }
-        self.init(key: Key(Array(key)), rank: rank, line: line, matchingLines: matchingLines)
+        self.init(
+            key: GrepvineKey(Array(key)), rank: rank, line: line, matchingLines: matchingLines)
     }
 }
 

@@ -22,7 +22,7 @@ struct OwnerRanking {
 
     init(
         _ topology: Topology, for partitions: [Partition], excluding: [NodeID], cost: SearchCost,
-        _ hedging: GrepHedging, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ hedging: GrepHedging, _ context: NodeContext, _ replica: LocalReplica
     ) {
         var ranks: [Rank] = []
         for member in topology.members {

@@ -13,26 +13,25 @@ package struct SegmentIndexer {
 extension SegmentIndexer {
     /// Starts indexing the next segment that has been unchanged for long enough. Called
     /// periodically.
-    package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         guard context.configuration.indexesForGrep else { return }
-        indexNext(&context, replica)
+        indexNext(context, replica)
     }
 
-    private mutating func indexNext(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
-    {
+    private mutating func indexNext(_ context: NodeContext, _ replica: LocalReplica) {
         guard !isBuilding, let job = replica.store.nextToIndex() else { return }
         isBuilding = true
-        context.effects.append(
+        context.perform(
             .index(TrigramIndexTask(order: job, blockSize: context.configuration.indexBlockSize)))
     }
 
     /// Attaches a finished index to its segment, or discards it if the segment was freed or memory
     /// is short.
-    package mutating func onIndexed(
-        _ report: IndexBuildResult, _ context: inout NodeContext, _ replica: inout LocalReplica
+    package mutating func handleIndexed(
+        _ report: IndexBuildResult, _ context: NodeContext, _ replica: LocalReplica
     ) {
         isBuilding = false
-        if let corrupt = report.corruptSegment { replica.salvage(corrupt, &context) }
+        if let corrupt = report.corruptSegment { replica.salvage(corrupt, context) }
         guard let index = report.index else { return }
         context.metrics.grep.indexedBytes += UInt64(index.covered)
         if replica.attach(index, to: report.order) {
@@ -40,6 +39,6 @@ extension SegmentIndexer {
         } else {
             context.metrics.grep.indexesDiscarded += 1
         }
-        indexNext(&context, replica)
+        indexNext(context, replica)
     }
 }

@@ -10,7 +10,7 @@ struct SkippedPartitions: Equatable {
     var stale = PartitionSet()
     /// Keys that the query requires at a minimum version, but of which the replica has no record at
     /// all. If no owner has a record, the key counts as deleted.
-    var missingKeys: [Key] = []
+    var missingKeys: [GrepvineKey] = []
 
     var isEmpty: Bool { unavailable.isEmpty && stale.isEmpty }
 
@@ -37,7 +37,7 @@ extension SkippedPartitions {
         else { return nil }
         for _ in 0..<count {
             guard let key = reader.readUInt16Prefixed() else { return nil }
-            missingKeys.append(Key(Array(key)))
+            missingKeys.append(GrepvineKey(Array(key)))
         }
         (self.unavailable, self.stale) = (unavailable, stale)
     }

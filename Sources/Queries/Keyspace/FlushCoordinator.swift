@@ -37,14 +37,14 @@ package struct FlushCoordinator {
     package init() {}
 
     /// The reply to a flush of one database that would also delete keys of another.
-    package static let refusal = Failure(
+    package static let refusal = GrepvineFailure(
         .conflict, "another database has keys; nothing was deleted")
 
     /// - Parameter onlyDatabase: If set, the flush fails with `refusal` unless all keys are in this
     ///   database. In a cluster, it can still delete a key that is written to another meanwhile.
     package mutating func begin(
-        _ request: RequestID, onlyDatabase: Int? = nil, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ request: RequestID, onlyDatabase: Int? = nil, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let topology = context.topology, context.requireClusterTime(request) else { return }
         guard !replica.hasKeys(outside: onlyDatabase) else {
@@ -54,7 +54,7 @@ package struct FlushCoordinator {
         guard coversAllQuorums(reachable, context) else {
             let text =
                 "a majority of replicas is unreachable for some keys; nothing was deleted"
-            return context.reply(.failure(Failure(.unavailable, text)), to: request)
+            return context.reply(.failure(GrepvineFailure(.unavailable, text)), to: request)
         }
         let flushID = context.nextID()
         pending[flushID] = PendingFlush(
@@ -65,13 +65,12 @@ package struct FlushCoordinator {
         if reachable != [context.id] {
             replica.flushFences.set(isRaised: true, flushID, of: context.id, context)
         }
-        advanceFlush(flushID, &context, &replica)
+        advanceFlush(flushID, context, replica)
     }
 
     /// Whether `members` includes a quorum of every partition, which is a joint quorum during a
     /// move (rule M2).
-    private func coversAllQuorums(_ members: Set<NodeID>, _ context: borrowing NodeContext) -> Bool
-    {
+    private func coversAllQuorums(_ members: Set<NodeID>, _ context: NodeContext) -> Bool {
         guard let topology = context.topology else { return false }
         let isIncluded = topology.members.map { members.contains($0.id) }
         return Partition.all.allSatisfy { partition in
@@ -83,9 +82,9 @@ package struct FlushCoordinator {
     /// Sends the current phase to the members that have not had it, and ends the phase if the
     /// replies suffice.
     private mutating func advanceFlush(
-        _ flushID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ flushID: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        askMembers(flushID, &context)
+        askMembers(flushID, context)
         guard var flush = pending[flushID], flush.epoch <= context.epoch,
             flush.isOverdue || flush.waiting.isSubset(of: flush.slow),
             coversAllQuorums(flush.acknowledged, context)
@@ -104,13 +103,13 @@ package struct FlushCoordinator {
         (flush.limit, flush.slow, flush.isOverdue) = (limit, flush.waiting, false)
         (flush.asked, flush.waiting, flush.acknowledged) = ([context.id], [context.id], [])
         pending[flushID] = flush
-        askMembers(flushID, &context)
-        flushLocally(upTo: limit, flushID, for: context.id, &context, &replica)
+        askMembers(flushID, context)
+        flushLocally(upTo: limit, flushID, for: context.id, context, replica)
     }
 
     /// Includes the members that have appeared, and stops waiting for those that are gone. A member
     /// that appears in phase two gets only the limit, which makes a fence unnecessary.
-    private mutating func askMembers(_ flushID: UInt64, _ context: inout NodeContext) {
+    private mutating func askMembers(_ flushID: UInt64, _ context: NodeContext) {
         guard var flush = pending[flushID], let topology = context.topology else { return }
         let message = flush.limit.map(FlushMessage.drop) ?? .fence(onlyDatabase: flush.onlyDatabase)
         for peer in topology.members.map(\.id)
@@ -125,28 +124,28 @@ package struct FlushCoordinator {
     }
 
     /// Judges the flushes in progress by the topology that the node has just adopted.
-    package mutating func reroute(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        for flushID in pending.keys.sorted() { advanceFlush(flushID, &context, &replica) }
+    package mutating func reroute(_ context: NodeContext, _ replica: LocalReplica) {
+        for flushID in pending.keys.sorted() { advanceFlush(flushID, context, replica) }
     }
 
     /// Flushes the local replica, and acknowledges to `peer` (possibly this node) once the flush
     /// would survive a restart.
     private mutating func flushLocally(
         upTo limit: HybridTimestamp, _ flushID: UInt64, for peer: NodeID,
-        _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         if !context.isSoleOwner {
             replica.flushFences.set(isRaised: false, flushID, of: peer, context)
         }
         if replica.flush(upTo: limit, flushID, for: peer, context) {
-            acknowledge(flushID, for: peer, &context, &replica)
+            acknowledge(flushID, for: peer, context, replica)
         }
     }
 
     package mutating func acknowledge(
-        _ flushID: UInt64, for peer: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ flushID: UInt64, for peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard peer == context.id else {
             _ = context.send(FlushReplyMessage.dropped, flushID, to: peer)
@@ -154,13 +153,13 @@ package struct FlushCoordinator {
         }
         guard pending[flushID]?.waiting.remove(context.id) != nil else { return }
         pending[flushID]?.acknowledged.insert(context.id)
-        advanceFlush(flushID, &context, &replica)
+        advanceFlush(flushID, context, replica)
     }
 
     /// Handles either phase of a flush that another member coordinates.
     package mutating func handleFlush(
-        _ message: FlushMessage, _ flushID: UInt64, from peer: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ message: FlushMessage, _ flushID: UInt64, from peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         switch message {
         case .fence(let database) where replica.hasKeys(outside: database):
@@ -171,14 +170,14 @@ package struct FlushCoordinator {
         case .drop(let limit):
             // Ignore a flush from a member whose clock is too far ahead (rule V3).
             guard context.clock.observe(limit, at: context.now.wall) else { return }
-            flushLocally(upTo: limit, flushID, for: peer, &context, &replica)
+            flushLocally(upTo: limit, flushID, for: peer, context, replica)
         case .cancel: replica.flushFences.set(isRaised: false, flushID, of: peer, context)
         }
     }
 
     package mutating func handleFlushReply(
-        _ reply: FlushReplyMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ reply: FlushReplyMessage, _ envelope: MessageEnvelope, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let (flushID, peer) = (envelope.request, envelope.sender)
         guard let flush = pending[flushID], (flush.limit != nil) == (reply == .dropped),
@@ -197,17 +196,17 @@ package struct FlushCoordinator {
             pending[flushID]?.acknowledged.insert(peer)
         }
         pending[flushID]?.epoch = max(flush.epoch, envelope.header.epoch)
-        advanceFlush(flushID, &context, &replica)
+        advanceFlush(flushID, context, replica)
     }
 
     /// Stops waiting for members that have not replied, since they may be down. A phase succeeds if
     /// a majority of every partition's owners has replied; the others learn of the flush later.
     /// Otherwise the flush fails at its deadline.
     package mutating func handleTimeout(
-        _ flushID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ flushID: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         pending[flushID]?.isOverdue = true
-        advanceFlush(flushID, &context, &replica)
+        advanceFlush(flushID, context, replica)
         guard let flush = pending[flushID] else { return }
         // A phase two that has only just begun gets one retry interval.
         guard flush.isOverdue, flush.deadline <= context.now.instant else {
@@ -218,16 +217,16 @@ package struct FlushCoordinator {
         pending[flushID] = nil
         replica.flushFences.set(isRaised: false, flushID, of: context.id, context)
         let names = flush.waiting.sorted().map { context.name(of: $0) }.joined(separator: ", ")
-        let outcome: Failure.Outcome = flush.limit == nil ? .notApplied : .partial
+        let outcome: GrepvineFailure.Outcome = flush.limit == nil ? .notApplied : .partial
         let cause = names.isEmpty ? "too few owners replied" : "no reply from \(names)"
-        let failure = Failure(.timedOut, cause: cause, outcome: outcome)
+        let failure = GrepvineFailure(.timedOut, cause: cause, outcome: outcome)
         context.reply(.failure(failure), to: flush.request)
     }
 
     /// Stops waiting for a disconnected member. The flush continues if the remaining members form a
     /// majority for every partition, and fails otherwise.
     package mutating func linkDown(
-        _ peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         replica.flushFences.liftAll(of: peer)
         for flushID in pending.keys.sorted() {
@@ -240,10 +239,10 @@ package struct FlushCoordinator {
             else {
                 pending[flushID]?.waiting.insert(peer)
                 pending[flushID]?.deadline = context.now.instant
-                handleTimeout(flushID, &context, &replica)
+                handleTimeout(flushID, context, replica)
                 continue
             }
-            advanceFlush(flushID, &context, &replica)
+            advanceFlush(flushID, context, replica)
         }
     }
 }

@@ -130,7 +130,7 @@ extension KeyspaceQueryResult: DecodablePeerMessage {
         self.cursor = cursor
         for _ in 0..<keys {
             guard let key = reader.readUInt16Prefixed() else { return nil }
-            self.keys.append(Key(Array(key)))
+            self.keys.append(GrepvineKey(Array(key)))
         }
         guard let ranking = KeyRanking(reading: &reader) else { return nil }
         self.ranking = ranking
@@ -138,7 +138,7 @@ extension KeyspaceQueryResult: DecodablePeerMessage {
             guard let keys = reader.readUInt64(), let expiring = reader.readUInt64(),
                 let bytes = reader.readUInt64()
             else { return nil }
-            totals[ContentType(rawValue: type)] = PrefixStatistics.Totals(
+            totals[GrepvineContentType(rawValue: type)] = PrefixStatistics.Totals(
                 keys: keys, expiringKeys: expiring, bytes: bytes)
         }
     }

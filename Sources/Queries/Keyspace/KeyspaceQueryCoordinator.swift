@@ -103,8 +103,8 @@ extension KeyspaceQueryCoordinator {
     /// Chooses the owner to query for a partition: this node if possible, otherwise the first
     /// reachable owner not yet ruled out, preferably in this zone.
     private func chooseOwner(
-        for partition: Partition, _ attempt: RetryState, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        for partition: Partition, _ attempt: RetryState, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> NodeID? {
         if canServe(for: partition, allowsStale: attempt.allowsStale, context, replica) {
             return context.id
@@ -117,8 +117,8 @@ extension KeyspaceQueryCoordinator {
     }
 
     private func canServe(
-        for partition: Partition, allowsStale: Bool, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        for partition: Partition, allowsStale: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard context.isEstablishedOwner(of: partition) else { return false }
         let state = replica.state(of: partition, context)
@@ -131,8 +131,8 @@ extension KeyspaceQueryCoordinator {
     ///
     /// - Parameter orMoved: Whether to include a partition of which it was recently the master.
     private func isInScope(
-        _ partition: Partition, orMoved: Bool = false, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ partition: Partition, orMoved: Bool = false, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         context.configuration.respMode == .proxy
             || context.master(of: partition, replica) == context.id
@@ -140,14 +140,14 @@ extension KeyspaceQueryCoordinator {
     }
 
     package mutating func count(
-        _ request: RequestID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ request: RequestID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        count(request, RetryState(deadline: context.operationDeadline), &context, replica)
+        count(request, RetryState(deadline: context.operationDeadline), context, replica)
     }
 
     private mutating func count(
-        _ request: RequestID, _ attempt: RetryState, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ request: RequestID, _ attempt: RetryState, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         var attempt = attempt
         var assignments: [NodeID: PartitionSet] = [:]
@@ -156,7 +156,7 @@ extension KeyspaceQueryCoordinator {
                 guard attempt.relax() else {
                     return context.reply(.failure(Self.noOwner(of: partition)), to: request)
                 }
-                return count(request, attempt, &context, replica)
+                return count(request, attempt, context, replica)
             }
             assignments[source, default: PartitionSet()].insert(partition)
         }
@@ -164,15 +164,15 @@ extension KeyspaceQueryCoordinator {
         var query = Query(request: request, waiting: [], attempt: attempt, epoch: context.epoch)
         query.page.count = assignments[context.id].map { liveKeys(in: $0, replica) } ?? 0
         for peer in assignments.keys.sorted() where peer != context.id {
-            sendQuery(peer, .count(assignments[peer]!), for: &query, id, &context)
+            sendQuery(peer, .count(assignments[peer]!), for: &query, id, context)
         }
-        wait(for: query, id, &context, replica)
+        wait(for: query, id, context, replica)
     }
 
     private func sendQuery(
         _ peer: NodeID, _ keysQuery: KeyspaceQueryMessage.Query, for query: inout Query,
         _ id: UInt64,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         let message = KeyspaceQueryMessage(
             keysQuery, allowsStale: query.attempt.allowsStale, isForQuorum: query.quorumPage != nil)
@@ -181,9 +181,9 @@ extension KeyspaceQueryCoordinator {
         query.waiting.append(peer)
     }
 
-    private static func noOwner(of partition: Partition) -> Failure {
+    private static func noOwner(of partition: Partition) -> GrepvineFailure {
         let text = "partition \(partition) has no reachable replica; try again later"
-        return Failure(.unavailable, text)
+        return GrepvineFailure(.unavailable, text)
     }
 
     /// Replies with the page of keys that starts at `cursor`; 0 starts a new scan.
@@ -193,7 +193,7 @@ extension KeyspaceQueryCoordinator {
         from cursor: UInt64, limit: Int, kind: UInt8? = nil, prefixes: KeyPrefixes? = nil,
         coversMoved: Bool = false,
         isSinglePartition: Bool = false, _ request: RequestID,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         scan(
             ScanRequest(
@@ -201,15 +201,16 @@ extension KeyspaceQueryCoordinator {
                 prefixes: prefixes, coversMoved: coversMoved,
                 isSinglePartition: isSinglePartition),
             request,
-            RetryState(deadline: context.operationDeadline), &context, replica)
+            RetryState(deadline: context.operationDeadline), context, replica)
     }
 
     mutating func scan(
         _ scanRequest: ScanRequest, _ request: RequestID, _ attempt: RetryState,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let cursor = ScanCursor(scanRequest.cursor) else {
-            return context.reply(.failure(Failure(.badCursor, "invalid cursor")), to: request)
+            return context.reply(
+                .failure(GrepvineFailure(.badCursor, "invalid cursor")), to: request)
         }
         var attempt = attempt
         var query = Query(
@@ -218,7 +219,7 @@ extension KeyspaceQueryCoordinator {
         var partition = cursor.partition
         if scanRequest.cursor == 0 {
             guard let first = firstInScope(from: 0, scanRequest, context, replica) else {
-                return context.effects.append(.keys(query.page, request))
+                return context.perform(.keys(query.page, request))
             }
             partition = first
         } else if cursor.orderID != ScanCursor.orderID(of: context.id, since: context.bootEpoch),
@@ -226,42 +227,42 @@ extension KeyspaceQueryCoordinator {
         {
             return context.reply(.failure(Self.foreignCursor(scanRequest.cursor)), to: request)
         }
-        if scanRequest.isAtQuorum { return listAtQuorum(from: partition, query, &context, replica) }
+        if scanRequest.isAtQuorum { return listAtQuorum(from: partition, query, context, replica) }
         let issuer = cursor.position == 0 ? nil : cursorOwner(of: cursor, attempt, context, replica)
         guard let source = issuer ?? chooseOwner(for: partition, attempt, context, replica) else {
             guard attempt.relax() else {
                 return context.reply(.failure(Self.noOwner(of: partition)), to: request)
             }
-            return scan(scanRequest, request, attempt, &context, replica)
+            return scan(scanRequest, request, attempt, context, replica)
         }
         let start = issuer == nil ? ScanCursor.start(of: partition) : cursor.hash
         let id = context.nextID()
-        list(from: start, on: source, for: &query, id, &context, replica)
-        wait(for: query, id, &context, replica)
+        list(from: start, on: source, for: &query, id, context, replica)
+        wait(for: query, id, context, replica)
     }
 
-    package func randomNumber(_ context: inout NodeContext) -> UInt64 {
+    package func randomNumber(_ context: NodeContext) -> UInt64 {
         FastHash.fold(context.nextID(), context.clock.origin)
     }
 
     /// Returns a cursor at a random position, from which to look for a random key.
     package mutating func randomCursor(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     )
         -> UInt64
     {
         let candidates = Partition.all.filter { isInScope($0, context, replica) }
         guard !candidates.isEmpty else { return 0 }
-        let index = Int(randomNumber(&context) % UInt64(candidates.count))
-        let hash = ScanCursor.start(of: candidates[index]) | randomNumber(&context) >> 10
+        let index = Int(randomNumber(context) % UInt64(candidates.count))
+        let hash = ScanCursor.start(of: candidates[index]) | randomNumber(context) >> 10
         return ScanCursor(hash, of: context.id, since: context.bootEpoch).number
     }
 
     /// The owner that issued the cursor, whose position is valid only in that owner's key order.
     /// Nil if that owner is unreachable, has restarted, is stale or has timed out.
     private func cursorOwner(
-        of cursor: ScanCursor, _ attempt: RetryState, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        of cursor: ScanCursor, _ attempt: RetryState, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> NodeID? {
         context.topology?.establishedOwners(of: cursor.partition).first { owner in
             let epoch = bootEpoch(of: owner, context)
@@ -273,8 +274,8 @@ extension KeyspaceQueryCoordinator {
         }
     }
 
-    private static func foreignCursor(_ number: UInt64) -> Failure {
-        Failure(
+    private static func foreignCursor(_ number: UInt64) -> GrepvineFailure {
+        GrepvineFailure(
             .badCursor,
             "cursor \(number) was issued by another node; in cluster mode, continue the"
                 + " scan on that node or restart it with cursor 0")
@@ -282,15 +283,15 @@ extension KeyspaceQueryCoordinator {
 
     /// The first partition at or after `number` that this node's scans cover.
     private func firstInScope(
-        from number: Int, _ scanRequest: ScanRequest, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        from number: Int, _ scanRequest: ScanRequest, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Partition? {
         Partition.all.dropFirst(number).first { isInScope($0, of: scanRequest, context, replica) }
     }
 
     private func isInScope(
-        _ partition: Partition, of scanRequest: ScanRequest, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ partition: Partition, of scanRequest: ScanRequest, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         if scanRequest.coversAllMasters { return true }
         return isInScope(partition, orMoved: scanRequest.coversMoved, context, replica)
@@ -298,8 +299,8 @@ extension KeyspaceQueryCoordinator {
 
     /// The cursor for the start of the next covered partition; 0 if there is none.
     private func cursor(
-        after partition: Partition, _ scanRequest: ScanRequest, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        after partition: Partition, _ scanRequest: ScanRequest, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> UInt64 {
         guard
             let next = firstInScope(from: Int(partition.number) + 1, scanRequest, context, replica)
@@ -311,11 +312,11 @@ extension KeyspaceQueryCoordinator {
     }
 
     mutating func wait(
-        for query: Query, _ id: UInt64, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        for query: Query, _ id: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         if query.waiting.isEmpty {
-            finish(query, &context, replica)
+            finish(query, context, replica)
         } else {
             pending[id] = query
             // An owner normally replies within milliseconds, so try another replica after the retry
@@ -327,76 +328,77 @@ extension KeyspaceQueryCoordinator {
         }
     }
 
-    func liveKeys(in partitions: PartitionSet, _ replica: borrowing LocalReplica) -> UInt64 {
+    func liveKeys(in partitions: PartitionSet, _ replica: LocalReplica) -> UInt64 {
         UInt64(partitions.elements.reduce(0) { $0 + replica.store.liveKeys(in: $1) })
     }
 
-    package mutating func onKeysReply(
+    package mutating func handleKeysReply(
         _ page: KeyspaceQueryResult, _ id: UInt64, from peer: NodeID, epoch: UInt64,
-        _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard var query = pending[id], query.waiting.contains(peer) else {
-            return onStatisticsReply(page, id, from: peer, epoch: epoch, &context, replica)
+            return handleStatisticsReply(page, id, from: peer, epoch: epoch, context, replica)
         }
         if page == .rejected {
-            return handleRejection(of: id, by: peer, epoch: epoch, &context, replica)
+            return handleRejection(of: id, by: peer, epoch: epoch, context, replica)
         }
         query.waiting.removeAll { $0 == peer }
         if query.quorumPage != nil {
-            return handleQuorumReply(page, from: peer, to: query, id, &context, replica)
+            return handleQuorumReply(page, from: peer, to: query, id, context, replica)
         }
         query.page.count &+= page.count
         query.page.keys += page.keys
         if page.cursor != 0 { query.endPage(at: page.cursor, of: peer) }
         pending[id] = query.waiting.isEmpty ? nil : query
-        if query.waiting.isEmpty { finish(query, &context, replica) }
+        if query.waiting.isEmpty { finish(query, context, replica) }
     }
 
     /// Restarts a query with its updated retry state, so that other owners are chosen.
     mutating func retry(
-        _ id: UInt64, _ query: Query, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ id: UInt64, _ query: Query, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         pending[id] = nil
         if let scanRequest = query.scanRequest {
-            scan(scanRequest, query.request, query.attempt, &context, replica)
+            scan(scanRequest, query.request, query.attempt, context, replica)
         } else {
-            count(query.request, query.attempt, &context, replica)
+            count(query.request, query.attempt, context, replica)
         }
     }
 
     /// Retries all queries that are waiting for a disconnected peer.
     package mutating func linkDown(
-        _ peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        reassignStatistics(at: peer, &context, replica)
+        reassignStatistics(at: peer, context, replica)
         for id in pending.keys.sorted() {
             guard var query = pending[id], query.waiting.contains(peer) else { continue }
             query.attempt.unresponsive.insert(peer)
-            retry(id, query, &context, replica)
+            retry(id, query, context, replica)
         }
     }
 
     /// Retries a query without its unresponsive owners, or fails it if the deadline has passed.
-    package mutating func onTimeout(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    package mutating func handleTimeout(
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard var query = pending[id] else { return onStatisticsTimer(id, &context, replica) }
+        guard var query = pending[id] else { return handleStatisticsTimer(id, context, replica) }
         guard query.attempt.deadline <= context.now.instant else {
             if query.awaitedEpoch == nil { query.attempt.unresponsive.formUnion(query.waiting) }
-            return retry(id, query, &context, replica)
+            return retry(id, query, context, replica)
         }
         pending[id] = nil
         let names = query.waiting.map { context.name(of: $0) }.joined(separator: ", ")
         context.reply(
-            .failure(Failure(.timedOut, "timed out waiting for \(names) to count or list keys")),
+            .failure(
+                GrepvineFailure(.timedOut, "timed out waiting for \(names) to count or list keys")),
             to: query.request)
     }
 
     /// Replies to the client, with the cursor at which the next page starts.
     private func finish(
-        _ query: Query, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ query: Query, _ context: NodeContext, _ replica: LocalReplica
     ) {
         var page = query.page
         if let scanRequest = query.scanRequest, let last = query.quorumPage?.last ?? query.partition
@@ -412,7 +414,7 @@ extension KeyspaceQueryCoordinator {
                 page.cursor = cursor(after: last, scanRequest, context, replica)
             }
         }
-        context.effects.append(.keys(page, query.request))
+        context.perform(.keys(page, query.request))
     }
 }
 
@@ -420,19 +422,19 @@ extension KeyspaceQueryCoordinator {
 extension KeyspaceQueryCoordinator {
     /// Answers a peer's query, which was sent in `epoch`. A node that is behind the peer declines,
     /// because the partitions may have moved away from it.
-    package mutating func onKeys(
+    package mutating func handleKeys(
         _ message: KeyspaceQueryMessage, _ id: UInt64, from peer: NodeID, epoch: UInt64,
-        _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
-        let result = serve(message, epoch: epoch, &context, replica)
+        let result = serve(message, epoch: epoch, context, replica)
         _ = context.send(result, id, to: peer)
     }
 
     /// Returns the result of a query, or `rejected` if this node cannot serve all its partitions.
     func serve(
-        _ message: KeyspaceQueryMessage, epoch: UInt64, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ message: KeyspaceQueryMessage, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> KeyspaceQueryResult {
         let isServed =
             (epoch <= context.epoch || message.query.partitions.isEmpty)
@@ -442,12 +444,12 @@ extension KeyspaceQueryCoordinator {
                         && canVote(on: $0, allowsStale: message.allowsStale, context, replica)
                     : canServe(for: $0, allowsStale: message.allowsStale, context, replica)
             }
-        return isServed ? answer(message.query, &context, replica) : .rejected
+        return isServed ? answer(message.query, context, replica) : .rejected
     }
 
     func answer(
-        _ query: KeyspaceQueryMessage.Query, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ query: KeyspaceQueryMessage.Query, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> KeyspaceQueryResult {
         switch query {
         case .count(let partitions):
@@ -482,15 +484,15 @@ extension KeyspaceQueryCoordinator {
     /// client may have passed that partition on the new master already, or not know that node.
     private static let formerMasterRetention = Duration.seconds(600)
 
-    func bootEpoch(of node: NodeID, _ context: borrowing NodeContext) -> UInt64? {
+    func bootEpoch(of node: NodeID, _ context: NodeContext) -> UInt64? {
         node == context.id ? context.bootEpoch : context.gossip.member(node)?.bootEpoch
     }
 
     /// Notes the changing partitions of which this node is the master. Must be called before the
     /// node adopts the topology that changes them.
     package mutating func recordMasters(
-        of changed: PartitionSet, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        of changed: PartitionSet, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard context.configuration.respMode == .cluster else { return }
         for partition in changed.elements where context.master(of: partition, replica) == context.id
@@ -502,8 +504,8 @@ extension KeyspaceQueryCoordinator {
     /// Restarts a query that an owner has declined in `epoch`. The owner is ruled out unless it was
     /// in another epoch than the query.
     private mutating func handleRejection(
-        of id: UInt64, by peer: NodeID, epoch: UInt64, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        of id: UInt64, by peer: NodeID, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard var query = pending[id], query.awaitedEpoch == nil else { return }
         if epoch != query.epoch { query.attempt.epochMismatches += 1 }
@@ -518,16 +520,16 @@ extension KeyspaceQueryCoordinator {
         } else if epoch < query.epoch {
             context.sendTopology(to: peer)
         }
-        retry(id, query, &context, replica)
+        retry(id, query, context, replica)
     }
 
     /// Restarts the queries that have waited for the topology that the node has just adopted.
-    package mutating func reroute(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    package mutating func reroute(_ context: NodeContext, _ replica: LocalReplica) {
         for id in pending.keys.sorted() {
             guard let query = pending[id], query.awaitedEpoch ?? .max <= context.epoch else {
                 continue
             }
-            retry(id, query, &context, replica)
+            retry(id, query, context, replica)
         }
     }
 }
@@ -540,7 +542,7 @@ struct QuorumPage {
     private(set) var last: Partition
     /// The owners that have listed only a part of `first`, with the hashes at which they resume.
     var unfinished: [NodeID: UInt64] = [:]
-    private var keys: Set<Key> = []
+    private var keys: Set<GrepvineKey> = []
 
     init(from first: Partition, isSinglePartition: Bool) {
         self.first = first
@@ -548,7 +550,7 @@ struct QuorumPage {
     }
 
     /// The keys that any owner has listed, without those of later pages.
-    var sortedKeys: [Key] { keys.filter { Partition(of: $0) <= last }.sorted() }
+    var sortedKeys: [GrepvineKey] { keys.filter { Partition(of: $0) <= last }.sorted() }
 
     mutating func add(_ result: KeyspaceQueryResult, from owner: NodeID) {
         keys.formUnion(result.keys)
@@ -568,22 +570,22 @@ extension KeyspaceQueryCoordinator {
     package mutating func listAtQuorum(
         _ selection: KeySelection, prefixes: KeyPrefixes?, from cursor: UInt64,
         _ request: RequestID,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let scan = ScanRequest(
             cursor: cursor, limit: LocalKeyPage.maxKeys, kind: nil, prefixes: prefixes,
             coversMoved: false, isSinglePartition: false, isAtQuorum: true,
             coversAllMasters: selection.pattern == nil)
         let attempt = RetryState(deadline: context.operationDeadline)
-        self.scan(scan, request, attempt, &context, replica)
+        self.scan(scan, request, attempt, context, replica)
     }
 
     /// Whether this node's keys count towards a quorum. Their expiry depends on the cluster time.
     ///
     /// - Parameter allowsStale: Whether it may have missed writes, and so may list deleted keys.
     private func canVote(
-        on partition: Partition, allowsStale: Bool, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        on partition: Partition, allowsStale: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard context.isOwner(of: partition), context.isSoleOwner || context.time.isKnown else {
             return false
@@ -596,8 +598,8 @@ extension KeyspaceQueryCoordinator {
 
     /// Starts a page. This node lists its share first, which shows how many partitions make a page.
     private mutating func listAtQuorum(
-        from first: Partition, _ query: Query, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        from first: Partition, _ query: Query, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let scan = query.scanRequest else { return }
         var query = query
@@ -606,15 +608,15 @@ extension KeyspaceQueryCoordinator {
         for partition in Partition.all[Int(first.number)...Int(page.last.number)]
         where isInScope(partition, of: scan, context, replica) {
             guard let owners = chooseQuorum(of: partition, query.attempt, context, replica) else {
-                return handleMissingQuorum(of: partition, query, &context, replica)
+                return handleMissingQuorum(of: partition, query, context, replica)
             }
             for owner in owners { shares[owner, default: []].append(partition) }
         }
         let start = ScanCursor.start(of: first)
         if let own = shares.removeValue(forKey: context.id) {
-            page.add(answer(scan.query(own, from: start), &context, replica), from: context.id)
+            page.add(answer(scan.query(own, from: start), context, replica), from: context.id)
             while let cursor = page.unfinished.removeValue(forKey: context.id) {
-                let rest = answer(scan.query([first], from: cursor), &context, replica)
+                let rest = answer(scan.query([first], from: cursor), context, replica)
                 page.add(rest, from: context.id)
             }
         }
@@ -622,35 +624,35 @@ extension KeyspaceQueryCoordinator {
         let id = context.nextID()
         for (owner, share) in shares.sorted(by: { $0.key < $1.key }) where share[0] <= page.last {
             let message = scan.query(share.filter { $0 <= page.last }, from: start)
-            sendQuery(owner, message, for: &query, id, &context)
+            sendQuery(owner, message, for: &query, id, context)
         }
-        wait(for: query, id, &context, replica)
+        wait(for: query, id, context, replica)
     }
 
     /// Repeats a page with more owners or fewer partitions, or fails it if neither is possible.
     private mutating func handleMissingQuorum(
-        of partition: Partition, _ query: Query, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        of partition: Partition, _ query: Query, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard var scanRequest = query.scanRequest else { return }
         var attempt = query.attempt
-        if attempt.relax() { return scan(scanRequest, query.request, attempt, &context, replica) }
+        if attempt.relax() { return scan(scanRequest, query.request, attempt, context, replica) }
         // An owner declines its whole share if one partition is recovering. After a removal, that
         // can apply to all owners although every partition has a quorum.
         if !attempt.stale.isEmpty, !scanRequest.isSinglePartition {
             scanRequest.isSinglePartition = true
             attempt = RetryState(deadline: attempt.deadline)
-            return scan(scanRequest, query.request, attempt, &context, replica)
+            return scan(scanRequest, query.request, attempt, context, replica)
         }
         let cause = "too few replicas of partition \(partition) can list its keys"
-        let failure = Failure(.unavailable, cause: cause, outcome: .notApplied)
+        let failure = GrepvineFailure(.unavailable, cause: cause, outcome: .notApplied)
         context.reply(.failure(failure), to: query.request)
     }
 
     /// Returns a read quorum of the partition, with this node if possible; nil if none is left.
     private func chooseQuorum(
-        of partition: Partition, _ attempt: RetryState, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        of partition: Partition, _ attempt: RetryState, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> [NodeID]? {
         let isVoter = canVote(on: partition, allowsStale: attempt.allowsStale, context, replica)
         var owners = isVoter ? [context.id] : []
@@ -669,7 +671,7 @@ extension KeyspaceQueryCoordinator {
     /// finished the first partition for more.
     private mutating func handleQuorumReply(
         _ result: KeyspaceQueryResult, from peer: NodeID, to query: Query, _ id: UInt64,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         var query = query
         pending[id] = nil
@@ -680,14 +682,14 @@ extension KeyspaceQueryCoordinator {
             return
         }
         guard page.unfinished.isEmpty || context.admits(epoch: query.epoch, for: page.first) else {
-            return retry(id, query, &context, replica)
+            return retry(id, query, context, replica)
         }
         query.quorumPage?.unfinished = [:]
         let next = context.nextID()
         for (owner, cursor) in page.unfinished.sorted(by: { $0.key < $1.key }) {
-            sendQuery(owner, scan.query([page.first], from: cursor), for: &query, next, &context)
+            sendQuery(owner, scan.query([page.first], from: cursor), for: &query, next, context)
         }
-        wait(for: query, next, &context, replica)
+        wait(for: query, next, context, replica)
     }
 }
 
@@ -709,7 +711,7 @@ extension KeyspaceQueryCoordinator {
     /// Fills the query's page from the hash `start`, whose partition is listed by `source`.
     private func list(
         from start: UInt64, on source: NodeID, for query: inout Query,
-        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let request = query.scanRequest else { return }
         let (first, attempt) = (KeyHash(bits: start).partition, query.attempt)
@@ -754,14 +756,14 @@ extension KeyspaceQueryCoordinator {
                 cursor: start,
                 limit: UInt32(max(page.limit, min(request.limit, LocalKeyPage.maxKeys))),
                 kind: request.kind, prefixes, partitions)
-            sendQuery(peer, message, for: &query, id, &context)
+            sendQuery(peer, message, for: &query, id, context)
         }
     }
 
     /// The number of keys that this node contributes to a page: its share of the partitions, but
     /// at least one partition.
     private func localLimit(
-        of request: ScanRequest, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        of request: ScanRequest, _ context: NodeContext, _ replica: LocalReplica
     ) -> Int {
         let limit = min(request.limit, LocalKeyPage.maxKeys)
         guard request.prefixes == nil, !request.isSinglePartition,
@@ -777,7 +779,7 @@ extension KeyspaceQueryCoordinator {
     /// partition without one, so that the next page starts there with a wider choice of owners.
     private func assignRemaining(
         after first: Partition, except local: PartitionSet, _ query: inout Query,
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> [NodeID: PartitionSet] {
         let last = query.end.map { KeyHash(bits: $0.hash).partition } ?? query.partition ?? first
         let coversMoved = query.scanRequest?.coversMoved ?? false
@@ -799,7 +801,7 @@ extension KeyspaceQueryCoordinator {
 
 extension KeyspaceQueryCoordinator.Query {
     /// The page's keys in the order of their partitions, without those that later pages return.
-    var mergedKeys: [Key] {
+    var mergedKeys: [GrepvineKey] {
         let last = KeyHash(bits: end?.hash ?? .max).partition
         return page.keys.map { (partition: Partition(of: $0), key: $0) }
             .filter { $0.partition <= last }.sorted { $0.partition < $1.partition }.map(\.key)
@@ -842,7 +844,7 @@ extension KeyspaceQueryCoordinator {
 
     package mutating func beginStatistics(
         _ query: StatisticsQuery, _ request: RequestID, deadline: Duration?,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         if let failure = refusal(of: query) {
             return context.reply(.failure(failure), to: request)
@@ -857,23 +859,23 @@ extension KeyspaceQueryCoordinator {
         for member in context.topology?.members ?? [] where query.limit > 0 {
             let share = StatisticsShare(
                 statistics: id, owner: member.id, partitions: PartitionSet(), attempt: attempt)
-            beginStep(of: share, &context)
+            beginStep(of: share, context)
         }
-        assign(partitions, of: id, attempt, &context, replica)
+        assign(partitions, of: id, attempt, context, replica)
     }
 
-    private func refusal(of query: StatisticsQuery) -> Failure? {
+    private func refusal(of query: StatisticsQuery) -> GrepvineFailure? {
         if let restriction = query.restriction, let limit = restriction.maxConcurrent,
             statistics.values.count(where: { $0.query.restriction?.user == restriction.user })
                 >= limit
         {
-            return Failure(
+            return GrepvineFailure(
                 .rateLimited,
                 "too many concurrent requests for statistics of user \(restriction.user) on this"
                     + " node, the limit is \(limit)")
         }
         guard statistics.count >= Self.maxConcurrentStatistics else { return nil }
-        return Failure(
+        return GrepvineFailure(
             .overloaded,
             "too many concurrent requests for statistics on this node, the limit is"
                 + " \(Self.maxConcurrentStatistics)")
@@ -882,7 +884,7 @@ extension KeyspaceQueryCoordinator {
     /// Starts a share on each owner that is chosen for some of the partitions.
     private mutating func assign(
         _ partitions: PartitionSet, of id: UInt64, _ attempt: RetryState,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         var assignments: [NodeID: PartitionSet] = [:]
         var unassigned = PartitionSet()
@@ -896,18 +898,18 @@ extension KeyspaceQueryCoordinator {
         for (owner, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
             let share = StatisticsShare(
                 statistics: id, owner: owner, partitions: partitions, attempt: attempt)
-            beginStep(of: share, &context)
+            beginStep(of: share, context)
         }
         var relaxed = attempt
         if !unassigned.isEmpty {
-            if relaxed.relax() { return assign(unassigned, of: id, relaxed, &context, replica) }
+            if relaxed.relax() { return assign(unassigned, of: id, relaxed, context, replica) }
             statistics[id]?.result.reasons.insert(.unreachable)
         }
-        finishIfIdle(id, &context)
+        finishIfIdle(id, context)
     }
 
     /// Gives the share a new ID, so that late replies and timers of earlier steps are ignored.
-    private mutating func beginStep(of share: StatisticsShare, _ context: inout NodeContext) {
+    private mutating func beginStep(of share: StatisticsShare, _ context: NodeContext) {
         let step = context.nextID()
         var share = share
         share.epoch = context.epoch
@@ -936,31 +938,31 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Handles the timer of a request for statistics or of a step, if `id` is either.
-    private mutating func onStatisticsTimer(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    private mutating func handleStatisticsTimer(
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         if statistics[id] != nil {
             statistics[id]?.result.reasons.insert(.deadline)
             statisticsShares = statisticsShares.filter { $0.value.statistics != id }
-            return finishIfIdle(id, &context)
+            return finishIfIdle(id, context)
         }
         guard let share = statisticsShares[id] else { return }
         guard share.owner == context.id, let message = message(for: share) else {
-            return reassign(id, &context, replica)
+            return reassign(id, context, replica)
         }
-        let reply = serve(message, epoch: context.epoch, &context, replica)
-        onStatisticsReply(reply, id, from: context.id, epoch: context.epoch, &context, replica)
+        let reply = serve(message, epoch: context.epoch, context, replica)
+        handleStatisticsReply(reply, id, from: context.id, epoch: context.epoch, context, replica)
     }
 
     /// Handles the result of a step, if `step` is one.
-    private mutating func onStatisticsReply(
+    private mutating func handleStatisticsReply(
         _ reply: KeyspaceQueryResult, _ step: UInt64, from peer: NodeID, epoch: UInt64,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var share = statisticsShares[step], share.owner == peer else { return }
         statisticsShares[step] = nil
         guard reply != .rejected else {
-            return handleRejection(of: share, by: peer, epoch: epoch, &context, replica)
+            return handleRejection(of: share, by: peer, epoch: epoch, context, replica)
         }
         if reply.count > 0 { statistics[share.statistics]?.result.reasons.insert(.stale) }
         share.partial.add(reply.totals)
@@ -976,51 +978,51 @@ extension KeyspaceQueryCoordinator {
             share.partitions.subtract(finished)
             share.partial = PrefixStatistics()
         }
-        guard share.partitions.isEmpty else { return beginStep(of: share, &context) }
-        finishIfIdle(share.statistics, &context)
+        guard share.partitions.isEmpty else { return beginStep(of: share, context) }
+        finishIfIdle(share.statistics, context)
     }
 
     /// Chooses other owners for a share. The owner that has rejected it is excluded, unless it was
     /// in another epoch than the step.
     private mutating func handleRejection(
-        of share: StatisticsShare, by peer: NodeID, epoch: UInt64, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        of share: StatisticsShare, by peer: NodeID, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         var share = share
         guard epoch != share.epoch,
             share.attempt.epochMismatches < FailedSearchAttempts.maxEpochMismatches
         else {
             share.attempt.stale.insert(peer)
-            return assign(share.partitions, of: share.statistics, share.attempt, &context, replica)
+            return assign(share.partitions, of: share.statistics, share.attempt, context, replica)
         }
         if epoch < context.epoch { context.sendTopology(to: peer) }
         share.attempt.epochMismatches += 1
         share.owner = nil
-        beginStep(of: share, &context)
+        beginStep(of: share, context)
     }
 
     /// Gives the rest of a share to other owners, because its owner has not replied.
     private mutating func reassign(
-        _ step: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ step: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var share = statisticsShares.removeValue(forKey: step) else { return }
         if share.partitions.isEmpty {
             statistics[share.statistics]?.result.reasons.insert(.unreachable)
         }
         if let owner = share.owner { share.attempt.unresponsive.insert(owner) }
-        assign(share.partitions, of: share.statistics, share.attempt, &context, replica)
+        assign(share.partitions, of: share.statistics, share.attempt, context, replica)
     }
 
     /// Reassigns the shares of a disconnected peer, which may come back with another key order.
     private mutating func reassignStatistics(
-        at peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        at peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for step in statisticsShares.filter({ $0.value.owner == peer }).keys.sorted() {
-            reassign(step, &context, replica)
+            reassign(step, context, replica)
         }
     }
 
-    private mutating func finishIfIdle(_ id: UInt64, _ context: inout NodeContext) {
+    private mutating func finishIfIdle(_ id: UInt64, _ context: NodeContext) {
         guard !statisticsShares.values.contains(where: { $0.statistics == id }),
             var finished = statistics.removeValue(forKey: id)
         else { return }

@@ -4,7 +4,7 @@ import GrepvineStorage
 
 /// One page of a key listing, which is filled from this node's store.
 struct LocalKeyPage {
-    private(set) var keys: [Key] = []
+    private(set) var keys: [GrepvineKey] = []
     /// The number of records whose keys were read.
     private(set) var visited = 0
     /// The approximate number of keys at which the page is full.
@@ -12,7 +12,7 @@ struct LocalKeyPage {
 
     private let kind: UInt8?
     private let prefixes: KeyPrefixes?
-    private let time: WallTime
+    private let time: GrepvineTime
     private var bytes = 0
     /// The number of records read through the key index.
     private var scanned = 0
@@ -29,7 +29,7 @@ struct LocalKeyPage {
     private static let minKeysPerLookup = 1000
 
     /// - Parameter kind: The type of value that the keys must have; nil for any.
-    init(limit: Int, kind: UInt8?, prefixes: KeyPrefixes? = nil, at time: WallTime) {
+    init(limit: Int, kind: UInt8?, prefixes: KeyPrefixes? = nil, at time: GrepvineTime) {
         self.limit = min(limit, Self.maxKeys)
         self.kind = kind
         self.prefixes = prefixes
@@ -106,7 +106,7 @@ struct LocalKeyPage {
         guard record.isLive(at: time), !record.contentType.isHidden,
             kind ?? record.contentType.kind == record.contentType.kind
         else { return }
-        keys.append(Key(Array(record.key)))
+        keys.append(GrepvineKey(Array(record.key)))
         bytes += record.keyLength
     }
 }

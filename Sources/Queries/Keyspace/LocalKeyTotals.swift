@@ -5,7 +5,7 @@ import GrepvineStorage
 /// One step of counting the keys with a prefix in this node's store. It reads only the headers and
 /// keys of records, which are always in memory.
 struct LocalKeyTotals {
-    private(set) var types: [ContentType: PrefixStatistics.Totals] = [:]
+    private(set) var types: [GrepvineContentType: PrefixStatistics.Totals] = [:]
     /// The number of records that were read.
     private(set) var visited = 0
     /// The records that were counted, if the query asks for a ranking.
@@ -13,7 +13,7 @@ struct LocalKeyTotals {
 
     private let query: StatisticsQuery
     private let prefixes: KeyPrefixes?
-    private let time: WallTime
+    private let time: GrepvineTime
 
     /// The number of records after which a step begins no further partition, and at which it stops
     /// within a partition.
@@ -23,7 +23,7 @@ struct LocalKeyTotals {
     /// The number of bytes after the query's prefix in which a separator is looked for.
     private static let maxFolderLength = 256
 
-    init(_ query: StatisticsQuery, at time: WallTime) {
+    init(_ query: StatisticsQuery, at time: GrepvineTime) {
         (self.query, prefixes, self.time) = (query, KeyPrefixes([query.prefix]), time)
     }
 
@@ -55,14 +55,15 @@ struct LocalKeyTotals {
         var ranking = KeyRanking()
         for (record, bytes) in sizes.sorted(by: { $0.bytes > $1.bytes }).prefix(query.limit) {
             let row = KeyRanking.Row(amount: bytes, type: record.contentType.unchunked)
-            ranking.largest[Key(Array(record.key))] = row
+            ranking.largest[GrepvineKey(Array(record.key))] = row
         }
         for (record, bytes) in sizes {
             let start = query.prefix.count
             let key = UnsafeRawBufferPointer(
                 rebasing: record.key.prefix(start + Self.maxFolderLength))
             let name = Array(key[start..<KeyFolder.end(in: key, from: start)])
-            ranking.prefixes[Key(name), default: .init()].add(.init(amount: bytes, count: 1))
+            ranking.prefixes[GrepvineKey(name), default: .init()].add(
+                .init(amount: bytes, count: 1))
         }
         ranking.trim()
         return ranking
@@ -107,7 +108,7 @@ struct LocalKeyTotals {
             query.restriction?.scope?.contains(key.bytes) ?? true
         else { return }
         var bytes = record.keyLength + record.valueLength
-        if type.isChunked { bytes += chunkBytes(of: Key(Array(key)), in: store) }
+        if type.isChunked { bytes += chunkBytes(of: GrepvineKey(Array(key)), in: store) }
         if query.limit > 0 { sizes.append((record, UInt64(bytes))) }
         types[type.unchunked, default: PrefixStatistics.Totals()].add(
             PrefixStatistics.Totals(
@@ -116,7 +117,9 @@ struct LocalKeyTotals {
 
     /// Returns the size of a collection's stored chunks. Its root has the size too, but may be on
     /// disk.
-    private mutating func chunkBytes(of collection: Key, in store: borrowing RecordStore) -> Int {
+    private mutating func chunkBytes(of collection: GrepvineKey, in store: borrowing RecordStore)
+        -> Int
+    {
         var bytes = 0
         for name in store.chunkNames(of: collection) {
             visited += 1

@@ -17,10 +17,10 @@ package struct StatusQueries {
     package init() {}
 
     package mutating func ask(
-        _ member: NodeID, for report: Report, _ request: RequestID, _ context: inout NodeContext
-    ) throws(Failure) {
+        _ member: NodeID, for report: Report, _ request: RequestID, _ context: NodeContext
+    ) throws(GrepvineFailure) {
         guard pending.count < Self.maxPending else {
-            throw Failure(.overloaded, "too many status requests are in progress")
+            throw GrepvineFailure(.overloaded, "too many status requests are in progress")
         }
         let id = context.nextID()
         guard context.send(StatusQueryMessage(report: report), id, to: member) else {
@@ -30,22 +30,22 @@ package struct StatusQueries {
         context.timers.add(.statusQuery(id), due: context.now.instant + Self.timeout)
     }
 
-    package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
         for id in pending.keys.sorted() where pending[id]?.member == peer {
-            finish(id, Self.disconnected(context.configuration.name), &context)
+            finish(id, Self.disconnected(context.configuration.name), context)
         }
     }
 
     private static func disconnected(_ node: String) -> Response {
-        .failure(Failure(.unavailable, "\(node) has no connection to it"))
+        .failure(GrepvineFailure(.unavailable, "\(node) has no connection to it"))
     }
 
-    package mutating func onTimeout(_ id: UInt64, _ context: inout NodeContext) {
-        finish(id, .failure(Failure(.timedOut, "no reply within \(Self.timeout)")), &context)
+    package mutating func handleTimeout(_ id: UInt64, _ context: NodeContext) {
+        finish(id, .failure(GrepvineFailure(.timedOut, "no reply within \(Self.timeout)")), context)
     }
 
     package mutating func finish(
-        _ id: UInt64, _ response: Response, _ context: inout NodeContext
+        _ id: UInt64, _ response: Response, _ context: NodeContext
     ) {
         guard let query = pending.removeValue(forKey: id) else { return }
         context.reply(response, to: query.request)

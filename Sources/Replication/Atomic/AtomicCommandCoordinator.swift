@@ -13,7 +13,7 @@ package struct AtomicCommandCoordinator {
         let requestID: UInt64
         /// The record that the command produced and its response, if an earlier query has found
         /// them.
-        var found: (version: Version, response: [UInt8])?
+        var found: (version: GrepvineVersion, response: [UInt8])?
         var replies: [NodeID: OutcomeReply] = [:]
     }
 
@@ -44,8 +44,8 @@ package struct AtomicCommandCoordinator {
     ///
     /// - Parameter minWindow: The least time in milliseconds that a proposer gets to take a ballot.
     package mutating func execute(
-        _ queued: QueuedCommand, on key: Key, minWindow: Int64 = 0, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ queued: QueuedCommand, on key: GrepvineKey, minWindow: Int64 = 0, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let (partition, level, now) = (
             Partition(of: key), queued.command.level, context.now.instant
@@ -55,7 +55,7 @@ package struct AtomicCommandCoordinator {
         if target == nil {
             if let quorumFailure = context.unavailability(of: partition, at: level) {
                 let failure = context.failure(for: quorumFailure)
-                return proposer.sendReply(queued.requester, .failure(failure), &context)
+                return proposer.sendReply(queued.requester, .failure(failure), context)
             }
             target = context.proposer(of: partition, replica)
             ownerCount = context.topology?.owners(of: partition).count ?? 0
@@ -64,7 +64,7 @@ package struct AtomicCommandCoordinator {
             target = context.nearestOwner(of: partition, replica) ?? target
         }
         guard let target, let peer = context.peers.position(of: target) else {
-            return proposer.propose(queued, on: key, &context, &replica)
+            return proposer.propose(queued, on: key, context, replica)
         }
         // The proposer is silent while it applies a command, which takes longer for a large one.
         let wait =
@@ -80,15 +80,15 @@ package struct AtomicCommandCoordinator {
             timeout: UInt32(
                 clamping: max(1, (queued.deadline.nanoseconds - now.nanoseconds) / 1_000_000)),
             key: key, command: queued.command)
-        guard item.fitsInFrame else { return proposer.propose(queued, on: key, &context, &replica) }
+        guard item.fitsInFrame else { return proposer.propose(queued, on: key, context, replica) }
         guard forwarded.count < context.limits.maxPendingOperations,
-            send(item, pending.requestID, to: target, &context)
+            send(item, pending.requestID, to: target, context)
         else {
             context.metrics.overloaded += 1
             let cause =
                 "too many commands are being forwarded to \(context.name(of: target)); retry later"
-            let failure = Failure(.overloaded, cause: cause, outcome: .notApplied)
-            return proposer.sendReply(queued.requester, .failure(failure), &context)
+            let failure = GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)
+            return proposer.sendReply(queued.requester, .failure(failure), context)
         }
         forwarded.insert(
             pending, checkAt: min(queued.deadline, Instant(nanoseconds: now.nanoseconds + wait)))
@@ -97,7 +97,7 @@ package struct AtomicCommandCoordinator {
     /// Sends a command to its proposer. Returns false if it definitely will not be sent.
     private mutating func send(
         _ item: ForwardBatchMessage.Item, _ requestID: UInt64, to target: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> Bool {
         guard item.size <= ForwardBatchMessage.maxItemSize,
             let peer = context.paxosBatchPeer(target)
@@ -114,8 +114,8 @@ package struct AtomicCommandCoordinator {
 
     /// Returns false if the body is malformed.
     package mutating func handleForwardBatchReply(
-        _ body: UnsafeRawBufferPointer, from sender: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ body: UnsafeRawBufferPointer, from sender: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         var reader = BatchItemReader(body)
         while reader.remaining > 0 {
@@ -124,34 +124,34 @@ package struct AtomicCommandCoordinator {
             else { return false }
             // The frame's header has the proposer's clock from before the later rounds.
             _ = context.clock.observe(response.version.clock, at: context.now.wall)
-            handleForwardReply(response, of: id, from: sender, &context, &replica)
+            handleForwardReply(response, of: id, from: sender, context, replica)
         }
         return true
     }
 
     package mutating func handleForwardReply(
-        _ response: Response, of requestID: UInt64, from peer: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ response: Response, of requestID: UInt64, from peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard forwarded.proposer(of: requestID) == peer else { return }
         guard case .failure(let failure) = response, let pending = forwarded[requestID] else {
-            return finish(requestID, response, &context)
+            return finish(requestID, response, context)
         }
         let next = context.now.instant + Self.retryDelay
         switch failure.code {
-        case Failure.lateCommand.code:
+        case GrepvineFailure.lateCommand.code:
             context.metrics.lateCommands += 1
             let elapsed = context.now.instant - pending.sentAt.instant
             // The windows of later commands follow the peer's latency.
             context.recordReply(from: peer, after: elapsed)
             retry(
-                requestID, minWindow: 2 * max(pending.window, elapsed.wholeMilliseconds), &context,
-                &replica)
+                requestID, minWindow: 2 * max(pending.window, elapsed.wholeMilliseconds), context,
+                replica)
         // The proposer has just started or resumed and will be ready soon, or another replica will
         // have taken over. A proposer that cannot reach a quorum is avoided.
         case .notReady, .unavailable, .notOwner:
             guard failure.isDefinite, next < pending.queued.deadline else {
-                return finish(requestID, response, &context)
+                return finish(requestID, response, context)
             }
             if failure.code == .unavailable { context.recordTimeout(of: peer) }
             enter(.rejected, requestID)
@@ -159,27 +159,28 @@ package struct AtomicCommandCoordinator {
         // The reply does not fit into a frame.
         case .tooLarge where pending.queued.isRepeatable:
             _ = remove(requestID)
-            proposer.propose(pending.queued, on: pending.key, &context, &replica)
-        default: finish(requestID, response, &context)
+            proposer.propose(pending.queued, on: pending.key, context, replica)
+        default: finish(requestID, response, context)
         }
     }
 
     /// Attends to the forwarded commands whose timers are due.
-    package mutating func wake(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         let now = context.now.instant
         for requestID in forwarded.takeDue(at: now) {
             guard let pending = forwarded[requestID] else { continue }
             forwarded.check(
                 requestID, at: min(pending.queued.deadline, now + context.timeouts.retry))
             switch pending.state {
-            case .rejected: retry(requestID, &context, &replica)
+            case .rejected: retry(requestID, context, replica)
             case _ where pending.queued.deadline <= now:
                 context.recordTimeout(of: pending.proposer)
                 let cause =
                     "timed out waiting for a reply from \(context.name(of: pending.proposer))"
                 finish(
-                    requestID, .failure(Failure(.timedOut, cause: cause, outcome: .unknown)),
-                    &context)
+                    requestID,
+                    .failure(GrepvineFailure(.timedOut, cause: cause, outcome: .unknown)),
+                    context)
             case .sent:
                 context.recordTimeout(of: pending.proposer)
                 // Members exchange clock requests every second, so a proposer that sends nothing at
@@ -187,34 +188,34 @@ package struct AtomicCommandCoordinator {
                 // time.
                 if context.timeSinceLastFrame(from: pending.proposer) >= context.timeouts.retry * 3
                 {
-                    abandon(requestID, &context, &replica)
+                    abandon(requestID, context, replica)
                 }
-            case .abandoned: fence(pending, &context)
+            case .abandoned: fence(pending, context)
             case .fencing: break
-            case .querying(let id): sendQuery(id, &context, &replica)
+            case .querying(let id): sendQuery(id, context, replica)
             }
         }
     }
 
     /// Executes a command again that was not applied and never will be, or that is repeatable.
     private mutating func retry(
-        _ requestID: UInt64, minWindow: Int64 = 0, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ requestID: UInt64, minWindow: Int64 = 0, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard forwarded[requestID]?.queued.deadline ?? .start > context.now.instant,
             let pending = remove(requestID)
         else {
-            return finish(requestID, .failure(.queueTimeout), &context)
+            return finish(requestID, .failure(.queueTimeout), context)
         }
         if minWindow == 0, pending.state != .rejected { context.metrics.outcomesRecovered += 1 }
-        execute(pending.queued, on: pending.key, minWindow: minWindow, &context, &replica)
+        execute(pending.queued, on: pending.key, minWindow: minWindow, context, replica)
     }
 
     private mutating func finish(
-        _ requestID: UInt64, _ response: Response, _ context: inout NodeContext
+        _ requestID: UInt64, _ response: Response, _ context: NodeContext
     ) {
         guard let pending = remove(requestID) else { return }
-        proposer.sendReply(pending.queued.requester, response, &context)
+        proposer.sendReply(pending.queued.requester, response, context)
     }
 
     private mutating func enter(_ state: ForwardedCommand.State, _ requestID: UInt64) {
@@ -231,18 +232,18 @@ package struct AtomicCommandCoordinator {
     // MARK: Failed proposers
 
     package mutating func linkDown(
-        _ peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in queries.keys.sorted() where queries[id]?.replies[peer] == nil {
-            handleOutcomeReply(.unknown, of: id, from: peer, &context, &replica)
+            handleOutcomeReply(.unknown, of: id, from: peer, context, replica)
         }
-        for requestID in forwarded.ids(at: peer) { abandon(requestID, &context, &replica) }
+        for requestID in forwarded.ids(at: peer) { abandon(requestID, context, replica) }
     }
 
     /// Gives up on a silent proposer as soon as new commands avoid it, because those wait behind
     /// their connection's earlier commands on the same key.
     package mutating func abandonSilentProposers(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let now = context.now.instant
         guard hasForwarded, nextEarlyRecovery <= now else { return }
@@ -254,31 +255,31 @@ package struct AtomicCommandCoordinator {
             else { continue }
             nextEarlyRecovery = now + context.timeouts.operation
             forwarded[requestID]?.awaitsProposerUntil = now + context.timeouts.retry * 2
-            abandon(requestID, &context, &replica)
+            abandon(requestID, context, replica)
         }
     }
 
     /// Gives up on a command's proposer. A reply from it is still accepted.
     private mutating func abandon(
-        _ requestID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ requestID: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let pending = forwarded[requestID], pending.state == .sent else { return }
         guard !pending.queued.isRepeatable,
             !context.configuration.plantedBugs.contains(.repeatedCommands)
-        else { return retry(requestID, &context, &replica) }
+        else { return retry(requestID, context, replica) }
         enter(.abandoned, requestID)
-        fence(pending, &context)
+        fence(pending, context)
     }
 
     /// Rewrites the key above the command's `maxBallot`, after which the command can no longer take
     /// effect. It waits for the window to pass, so that timestamps do not run ahead of the time.
-    private mutating func fence(_ pending: ForwardedCommand, _ context: inout NodeContext) {
+    private mutating func fence(_ pending: ForwardedCommand, _ context: NodeContext) {
         let end = pending.sentAt.instant + .milliseconds(pending.window)
         guard end <= context.now.instant else { return forwarded.check(pending.requestID, at: end) }
         // Timestamps that are ahead already stand still, and peers follow only a small jump.
         guard pending.maxBallot.wall - context.clockForClients.wall <= VersionClock.tolerance / 2
         else {
-            return finishAsUnknown(pending, &context)
+            return finishAsUnknown(pending, context)
         }
         context.clock.advance(pending.maxBallot)
         enter(.fencing, pending.requestID)
@@ -286,42 +287,42 @@ package struct AtomicCommandCoordinator {
     }
 
     package mutating func handleFence(
-        _ response: Response, of requestID: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ response: Response, of requestID: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let pending = forwarded[requestID], pending.state == .fencing else { return }
         guard case .failure(let failure) = response else {
-            return startQuery(OutcomeQuery(requestID: requestID), &context, &replica)
+            return startQuery(OutcomeQuery(requestID: requestID), context, replica)
         }
         enter(.abandoned, requestID)
         forwarded.check(requestID, at: context.now.instant + Self.retryDelay)
-        if failure.code == .unavailable, failure.isDefinite { finishAsUnknown(pending, &context) }
+        if failure.code == .unavailable, failure.isDefinite { finishAsUnknown(pending, context) }
     }
 
     /// Starts a query under a new ID, so that replies to the command's earlier ones are ignored.
     private mutating func startQuery(
-        _ query: OutcomeQuery, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ query: OutcomeQuery, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let id = context.nextID()
         enter(.querying(id), query.requestID)
         queries[id] = OutcomeQuery(requestID: query.requestID, found: query.found)
-        sendQuery(id, &context, &replica)
+        sendQuery(id, context, replica)
     }
 
     /// Asks the new owners of these partitions about the commands whose outcome is open.
     package mutating func reroute(
-        _ changed: PartitionSet, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for (_, query) in queries.sorted(by: { $0.key < $1.key }) {
             guard let key = forwarded[query.requestID]?.key, changed.contains(Partition(of: key))
             else { continue }
-            startQuery(query, &context, &replica)
+            startQuery(query, context, replica)
         }
     }
 
     /// Asks the owners that have not replied yet.
     private mutating func sendQuery(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let query = queries[id], let pending = forwarded[query.requestID] else { return }
         let message = ForwardedCommandOutcomeQuery(
@@ -335,19 +336,19 @@ package struct AtomicCommandCoordinator {
                 queries[id]?.replies[owner] = .unknown
             }
         }
-        evaluate(id, &context, &replica)
+        evaluate(id, context, replica)
     }
 
     package mutating func handleOutcomeReply(
-        _ reply: OutcomeReply, of id: UInt64, from owner: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ reply: OutcomeReply, of id: UInt64, from owner: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         queries[id]?.replies[owner] = reply
-        evaluate(id, &context, &replica)
+        evaluate(id, context, replica)
     }
 
     private mutating func evaluate(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var query = queries[id], let pending = forwarded[query.requestID],
             let topology = context.topology
@@ -360,7 +361,7 @@ package struct AtomicCommandCoordinator {
             // a replica that got the record by a repair has not cached the reply.
             guard version == query.found?.version else {
                 query.found = (version, response)
-                return startQuery(query, &context, &replica)
+                return startQuery(query, context, replica)
             }
             holders += 1
         }
@@ -368,7 +369,7 @@ package struct AtomicCommandCoordinator {
             let response = query.found?.response.withUnsafeBytes(CompactReply.response(decoding:))
         {
             context.metrics.outcomesRecovered += 1
-            return finish(query.requestID, response, &context)
+            return finish(query.requestID, response, context)
         }
         // A proposer stores the record only after another owner has, unless it is the only one.
         let others = owners.filter { $0 != pending.proposer }
@@ -378,20 +379,20 @@ package struct AtomicCommandCoordinator {
         if !mayHaveBeenAlone, query.found == nil,
             others.allSatisfy({ query.replies[$0] == .rejected })
         {
-            return retry(query.requestID, &context, &replica)
+            return retry(query.requestID, context, replica)
         }
-        if owners.allSatisfy({ query.replies[$0] != nil }) { finishAsUnknown(pending, &context) }
+        if owners.allSatisfy({ query.replies[$0] != nil }) { finishAsUnknown(pending, context) }
     }
 
-    private mutating func finishAsUnknown(_ pending: ForwardedCommand, _ context: inout NodeContext)
-    {
+    private mutating func finishAsUnknown(_ pending: ForwardedCommand, _ context: NodeContext) {
         guard pending.awaitsProposerUntil <= context.now.instant else { return }
         let cause =
             "\(context.name(of: pending.proposer)), to which the command was forwarded, is not"
             + " responding"
         finish(
-            pending.requestID, .failure(Failure(.unavailable, cause: cause, outcome: .unknown)),
-            &context)
+            pending.requestID,
+            .failure(GrepvineFailure(.unavailable, cause: cause, outcome: .unknown)),
+            context)
     }
 }
 
@@ -402,15 +403,15 @@ extension AtomicCommandCoordinator {
 
     /// The limit on expiring system records. They are spread evenly, so this node's count stands
     /// for that of the owners.
-    private func systemRecordLimit(_ context: borrowing NodeContext) -> Int {
+    private func systemRecordLimit(_ context: NodeContext) -> Int {
         (context.limits.maxMemory ?? .max) / Self.memoryPerSystemRecord
     }
 
     /// Starts a step of get-or-compute, on the key or on its lease record (docs/design/client.md).
     /// "Not found" results leave room for idempotency keys, and those leave room for leases.
     package mutating func start(
-        compute command: AtomicCommand, on key: Key, _ id: RequestID, until end: Instant,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        compute command: AtomicCommand, on key: GrepvineKey, _ id: RequestID, until end: Instant,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         var (command, needsToken) = (command, false)
         let (count, limit) = (replica.store.expiringInternalKeys, systemRecordLimit(context))
@@ -418,7 +419,7 @@ extension AtomicCommandCoordinator {
         case .acquire where count >= 2 * limit:
             let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
             return context.reply(
-                .failure(Failure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
+                .failure(GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
         case .acquire: needsToken = command.isLock
         case .release(let holder, _?) where count >= limit / 2 && !command.isLock:
             command = AtomicCommand(.release(holder: holder, nil))
@@ -430,12 +431,12 @@ extension AtomicCommandCoordinator {
         execute(
             QueuedCommand(command, for: requester, until: end),
             on: isLease ? InternalKey.lease(of: key, isLock: command.isLock) : key,
-            &context, &replica)
+            context, replica)
     }
 
     package mutating func start(
         _ request: SystemRecordRequest, _ id: RequestID, deadline: Duration?,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         if let failure = failure(of: request, context, replica) {
             return context.reply(.failure(failure), to: id)
@@ -445,27 +446,28 @@ extension AtomicCommandCoordinator {
         let queued = QueuedCommand(
             AtomicCommand(request), for: .systemRecord(request, id),
             until: context.now.instant + timeout)
-        execute(queued, on: request.key, &context, &replica)
+        execute(queued, on: request.key, context, replica)
     }
 
     private func failure(
-        of request: SystemRecordRequest, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
-    ) -> Failure? {
+        of request: SystemRecordRequest, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> GrepvineFailure? {
         let limit = systemRecordLimit(context)
         if case .write(_, _?, nil, _, false) = request, replica.store.expiringInternalKeys >= limit
         {
             let cause = "this node holds its limit of \(limit) idempotency keys (ingest-key-window)"
-            return Failure(.overloaded, cause: cause, outcome: .notApplied)
+            return GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)
         }
-        guard request.key.bytes.count > Key.maxLength else { return nil }
-        return Failure(.tooLarge, cause: "the record's name is too long", outcome: .notApplied)
+        guard request.key.bytes.count > GrepvineKey.maxLength else { return nil }
+        return GrepvineFailure(
+            .tooLarge, cause: "the record's name is too long", outcome: .notApplied)
     }
 }
 
 extension SystemRecordRequest {
     /// Converts the response to the atomic command into the response to the request.
-    func response(from response: Response, _ context: borrowing NodeContext) -> Response {
+    func response(from response: Response, _ context: NodeContext) -> Response {
         guard case .atomic(let reply, let version) = response else { return response }
         switch (self, reply) {
         case (.read, .null): return .entry(nil)
@@ -474,22 +476,24 @@ extension SystemRecordRequest {
                 break
             }
             return .entry(
-                Entry(
+                GrepvineEntry(
                     value: value, contentType: .system, version: version,
-                    expiry: expiry == 0 ? nil : WallTime(milliseconds: expiry), mayBeStale: false))
+                    expiry: expiry == 0 ? nil : GrepvineTime(milliseconds: expiry),
+                    mayBeStale: false))
         case (.write, .null):
             let cause = "the record \(name) was changed concurrently"
-            return .failure(Failure(.conflict, cause: cause, outcome: .notApplied))
+            return .failure(GrepvineFailure(.conflict, cause: cause, outcome: .notApplied))
         case (.write, .ok):
             let owners = context.topology?.establishedOwners(of: Partition(of: key)).count ?? 1
             return .written(
-                WriteReceipt(
-                    version: version, acks: Consistency.quorum.required(of: owners), owners: owners)
+                GrepvineWriteReceipt(
+                    version: version, acks: GrepvineConsistency.quorum.required(of: owners),
+                    owners: owners)
             )
         case (.write, .error(let text, _)):
-            return .failure(Failure(.tooLarge, cause: text, outcome: .notApplied))
+            return .failure(GrepvineFailure(.tooLarge, cause: text, outcome: .notApplied))
         default: break
         }
-        return .failure(Failure(.badRequest, "unexpected reply for the record \(name)"))
+        return .failure(GrepvineFailure(.badRequest, "unexpected reply for the record \(name)"))
     }
 }

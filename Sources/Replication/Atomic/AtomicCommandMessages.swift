@@ -19,7 +19,8 @@ package struct ForwardCommandReplyMessage: DecodablePeerMessage {
             size = body.count
         }
         let text = "reply is \(size) bytes, which exceeds the frame size limit"
-        return Response.failure(Failure(.tooLarge, cause: text, outcome: .unknown)).encoded()
+        return Response.failure(GrepvineFailure(.tooLarge, cause: text, outcome: .unknown))
+            .encoded()
     }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
@@ -41,8 +42,8 @@ package struct PrepareRejectedMessage: EmptyMessage {
 package struct PromiseReleaseMessage: DecodablePeerMessage {
     package static let kind = PeerMessageKind.promiseRelease
 
-    var ballot: Version
-    var key: Key
+    var ballot: GrepvineVersion
+    var key: GrepvineKey
     var willRetry = false
 
     package func encoded() -> [UInt8] {
@@ -60,6 +61,6 @@ extension PromiseReleaseMessage {
         guard let ballot = reader.version(), let flag = reader.byte(), flag <= 1,
             let key = reader.key(), reader.remaining == 0
         else { return nil }
-        self.init(ballot: ballot, key: Key(Array(key)), willRetry: flag == 1)
+        self.init(ballot: ballot, key: GrepvineKey(Array(key)), willRetry: flag == 1)
     }
 }

@@ -25,7 +25,7 @@ extension CollectionPageRequest {
     ///
     /// - Parameter value: The value that the round read, before any of its commands changed it.
     fileprivate func reply(
-        from value: StoredValue?, version: Version, isPinned: ([UInt8]) -> Bool
+        from value: StoredValue?, version: GrepvineVersion, isPinned: ([UInt8]) -> Bool
     ) -> CommandReply {
         guard let current = value, current.contentType.isChunked else {
             return CollectionPage.staleRoot
@@ -50,7 +50,7 @@ extension CollectionPageRequest {
             return CollectionPage.staleRoot
         }
         if root == nil {
-            page.root = Entry(
+            page.root = GrepvineEntry(
                 value: source.bytes, contentType: source.contentType, version: version,
                 expiry: current.expiry, mayBeStale: false)
         }
@@ -61,10 +61,10 @@ extension CollectionPageRequest {
 extension LocalReplica {
     /// Builds the proposer's reply to a page request. If it returns the current root and more pages
     /// follow, the root's chunks are pinned so that the client can read those pages.
-    mutating func reply(
-        to read: CollectionPageRequest, on key: Key, from value: StoredValue?,
-        _ version: Version,
-        _ context: inout NodeContext
+    func reply(
+        to read: CollectionPageRequest, on key: GrepvineKey, from value: StoredValue?,
+        _ version: GrepvineVersion,
+        _ context: NodeContext
     ) -> CommandReply {
         let reply = read.reply(from: value, version: version) {
             pinnedChunks.contains($0, of: key)
@@ -79,8 +79,8 @@ extension LocalReplica {
     }
 
     /// Returns the reply to a command that needs no Paxos round; nil if it needs one.
-    package mutating func localReply(
-        to command: AtomicCommand, on key: Key, _ context: inout NodeContext
+    package func localReply(
+        to command: AtomicCommand, on key: GrepvineKey, _ context: NodeContext
     ) -> CommandReply? {
         // Otherwise the script would be forwarded to a proposer that may have an engine.
         if command.isScript, context.configuration.scriptEngine == nil {
@@ -90,6 +90,6 @@ extension LocalReplica {
         else { return nil }
         return read.reply(
             mayReadDisk: store.hasColdValues,
-            localChunk: { localChunk($0, of: key, &context) })
+            localChunk: { localChunk($0, of: key, context) })
     }
 }

@@ -6,26 +6,25 @@ import GrepvineTransport
 /// are batched into the next: the key is read once, the commands are applied in order, and the
 /// result is written once.
 ///
-/// A queue and its round are reused for other keys, so that a command allocates neither. One thread
-/// uses them, so their properties skip Swift's run-time exclusivity checks.
+/// A queue and its round are reused for other keys, so that a command allocates neither.
 package final class CommandQueue {
     /// One Paxos round for a batch of commands.
     final class Round {
-        @exclusivity(unchecked) var batch: [QueuedCommand] = []
+        var batch: [QueuedCommand] = []
         /// The round's ballot; nil for a read-only round, which needs no promise.
-        @exclusivity(unchecked) var ballot: Version?
+        var ballot: GrepvineVersion?
         /// Whether the round stores the value under its ballot even if no command changes it.
-        @exclusivity(unchecked) var rewrites = false
+        var rewrites = false
         /// The round also rewrites a value whose version is below this one.
-        @exclusivity(unchecked) var fenceLimit = Version.zero
+        var fenceLimit = GrepvineVersion.zero
         /// The mutations before this position in the batch were overwritten by a later command.
-        @exclusivity(unchecked) var overwritten = 0
-        @exclusivity(unchecked) var replies: [CommandReply] = []
-        @exclusivity(unchecked) var admission = WriteAdmission.ordinary
+        var overwritten = 0
+        var replies: [CommandReply] = []
+        var admission = WriteAdmission.ordinary
         /// The proposer's own record at the start of the round, until phase 1 has ended.
-        @exclusivity(unchecked) var localCopy: LocalCopy?
+        var localCopy: LocalCopy?
         /// Empty unless the round loads or writes chunks, which keeps other rounds small.
-        @exclusivity(unchecked) fileprivate var chunkState: [PaxosRoundChunkState] = []
+        fileprivate var chunkState: [PaxosRoundChunkState] = []
 
         var usesChunks: Bool { !chunkState.isEmpty }
 
@@ -40,13 +39,13 @@ package final class CommandQueue {
         var deadline: Instant { batch.reduce(.start) { max($0, $1.deadline) } }
 
         /// The level of phase 2, which all commands of a batch share.
-        var level: Consistency { batch[0].command.level }
+        var level: GrepvineConsistency { batch[0].command.level }
 
         /// The version in a command's response. A receipt names the value that was written, so an
         /// overwritten mutation gets a version just below the round's, which no record has.
-        func version(ofCommand index: Int, below version: Version) -> Version {
+        func version(ofCommand index: Int, below version: GrepvineVersion) -> GrepvineVersion {
             guard index < overwritten, batch[index].command.mutation != nil else { return version }
-            return Version(
+            return GrepvineVersion(
                 clock: version.clock, origin: version.origin &- UInt64(overwritten - index))
         }
 
@@ -80,7 +79,7 @@ package final class CommandQueue {
             indirect case open(ReadCoordinator.Outcome, Evaluation?)
         }
 
-        let version: Version
+        let version: GrepvineVersion
         let hasValue: Bool
         /// The memory that the round holds for the copy and its result, in bytes.
         var size = 0
@@ -100,7 +99,7 @@ package final class CommandQueue {
 
     /// The result of applying a round's commands to one version of the key.
     struct Evaluation {
-        let version: Version
+        let version: GrepvineVersion
         let before: StoredValue?
         var after: StoredValue?
         /// The chunks to load before the commands run again. Until then, nothing else is valid.
@@ -117,33 +116,33 @@ package final class CommandQueue {
     /// The queue's position in `CommandQueues`.
     let slot: Int
     /// The key; empty while the queue is not in use.
-    @exclusivity(unchecked) private(set) var key = Key([])
-    @exclusivity(unchecked) private(set) var hash = KeyHash(bits: 0)
-    @exclusivity(unchecked) var waiting: [QueuedCommand] = []
-    @exclusivity(unchecked) private(set) var round: Round?
+    private(set) var key = GrepvineKey([])
+    private(set) var hash = KeyHash(bits: 0)
+    var waiting: [QueuedCommand] = []
+    private(set) var round: Round?
     private let roundStorage = Round()
     /// Whether the queue is in the list of those that may start a round.
-    @exclusivity(unchecked) var isReady = false
+    var isReady = false
     /// Whether the next round must use a ballot, because the previous round found that it has to
     /// write.
-    @exclusivity(unchecked) var needsPromise = false
+    var needsPromise = false
     /// The collection's version at the time when a Paxos round last found one of its chunks
     /// missing.
-    @exclusivity(unchecked) var versionWithMissingChunks: Version?
+    var versionWithMissingChunks: GrepvineVersion?
     /// Number of consecutive rounds that were preempted; it determines the backoff.
-    @exclusivity(unchecked) var conflicts = 0
-    @exclusivity(unchecked) var isBackingOff = false
+    var conflicts = 0
+    var isBackingOff = false
     /// The size of the chunks that an earlier attempt of the round has loaded.
-    @exclusivity(unchecked) var chunkBytesLoaded = 0
+    var chunkBytesLoaded = 0
     /// Whether a round was rejected for lack of space on the replicas.
-    @exclusivity(unchecked) private var wasOutOfSpace = false
+    private var wasOutOfSpace = false
     /// The span of a traced command in the queue. The rounds belong to it until it ends.
-    @exclusivity(unchecked) package var span: OpenSpan?
+    package var span: OpenSpan?
 
     init(slot: Int) { self.slot = slot }
 
     /// Assigns an empty queue to a key.
-    func reset(to key: Key, _ hash: KeyHash) {
+    func reset(to key: GrepvineKey, _ hash: KeyHash) {
         (self.key, self.hash) = (key, hash)
         span = nil
         (needsPromise, isBackingOff, wasOutOfSpace) = (false, false, false)

@@ -17,12 +17,14 @@ struct CommandQueues {
 
     var all: [CommandQueue] { slots.filter { !$0.key.bytes.isEmpty } }
 
-    subscript(key: Key) -> CommandQueue? {
+    subscript(key: GrepvineKey) -> CommandQueue? {
         index.slot(of: hash(of: key)) { slots[$0].key == key }.map { slots[$0] }
     }
 
     /// Adds a command to its key's queue, which is created if necessary.
-    mutating func append(_ command: QueuedCommand, on key: Key, _ store: borrowing RecordStore) {
+    mutating func append(
+        _ command: QueuedCommand, on key: GrepvineKey, _ store: borrowing RecordStore
+    ) {
         let hash = hash(of: key)
         let slot = index.slot(of: hash) { slots[$0].key == key } ?? insert(key, hash, store)
         let queue = slots[slot]
@@ -34,7 +36,7 @@ struct CommandQueues {
     mutating func advance(_ queue: CommandQueue) {
         guard queue.waiting.isEmpty else { return markReady(queue) }
         index.remove(hash(of: queue.key), slot: queue.slot)
-        queue.reset(to: Key([]), queue.hash)
+        queue.reset(to: GrepvineKey([]), queue.hash)
     }
 
     /// Schedules the queue's next round, unless it has one in flight or is backing off.
@@ -62,7 +64,7 @@ struct CommandQueues {
     }
 
     private mutating func insert(
-        _ key: Key, _ indexKey: UInt64, _ store: borrowing RecordStore
+        _ key: GrepvineKey, _ indexKey: UInt64, _ store: borrowing RecordStore
     ) -> Int {
         let slot = index.insert(indexKey)
         if slot == slots.count { slots.append(CommandQueue(slot: slot)) }
@@ -71,5 +73,7 @@ struct CommandQueues {
         return slot
     }
 
-    private func hash(of key: Key) -> UInt64 { FastHash.hash(key.bytes.span.bytes, seed: seed) }
+    private func hash(of key: GrepvineKey) -> UInt64 {
+        FastHash.hash(key.bytes.span.bytes, seed: seed)
+    }
 }

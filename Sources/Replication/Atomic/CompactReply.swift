@@ -12,14 +12,14 @@ struct CompactReply {
 
     private let tag: Tag
     private let reply: CommandReply
-    private let version: Version
+    private let version: GrepvineVersion
     /// The size of the encoding in bytes.
     let size: Int
 
     private static let headerSize = 17
 
     /// Returns nil if the reply has no compact encoding.
-    init?(_ reply: CommandReply, _ version: Version) {
+    init?(_ reply: CommandReply, _ version: GrepvineVersion) {
         switch reply {
         case .ok: (tag, size) = (.ok, Self.headerSize)
         case .null: (tag, size) = (.null, Self.headerSize)

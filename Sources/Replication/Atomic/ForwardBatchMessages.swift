@@ -17,7 +17,7 @@ enum ForwardBatchMessage {
         let maxBallot: HybridTimestamp
         /// The time for which the sender waits after `sentAt`, in milliseconds.
         let timeout: UInt32
-        let key: Key
+        let key: GrepvineKey
         let command: AtomicCommand
 
         var size: Int { 26 + key.bytes.count + 4 * command.arguments.count + command.size }
@@ -64,6 +64,6 @@ extension ForwardBatchMessage.Item {
         self.init(
             sentAt: HybridTimestamp(rawValue: sentAt),
             maxBallot: HybridTimestamp(rawValue: maxBallot), timeout: UInt32(timeout),
-            key: Key(Array(key)), command: AtomicCommand(arguments))
+            key: GrepvineKey(Array(key)), command: AtomicCommand(arguments))
     }
 }

@@ -16,7 +16,7 @@ struct ForwardedCommand {
 
     let requestID: UInt64
     let queued: QueuedCommand
-    let key: Key
+    let key: GrepvineKey
     let proposer: NodeID
     /// When the command was forwarded. Its ballots are above `timestamp` by at most `window`
     /// milliseconds.

@@ -9,14 +9,14 @@ import GrepvineStorage
 /// a writer has failed.
 package struct OrphanChunkCollector {
     /// The collections that the current pass of the scan has yet to check, last one first.
-    private var remaining: [Key] = []
+    private var remaining: [GrepvineKey] = []
     /// When the scan first found each chunk unreferenced, by collection key and chunk name.
-    private var unreferencedSince: [Key: [[UInt8]: Instant]] = [:]
+    private var unreferencedSince: [GrepvineKey: [[UInt8]: Instant]] = [:]
     /// The names of the chunks that the local root does not reference, by collection key. They
     /// await confirmation by a quorum.
-    private var suspected: [Key: [[UInt8]]] = [:]
+    private var suspected: [GrepvineKey: [[UInt8]]] = [:]
     /// The collections to check again at the next tick.
-    private var postponed: Set<Key> = []
+    private var postponed: Set<GrepvineKey> = []
     private var nextScan = Instant.start
 
     private static let interval = Duration.seconds(1)
@@ -28,7 +28,8 @@ package struct OrphanChunkCollector {
     package init() {}
 
     /// Returns the collections that the scan checks now.
-    private mutating func takeDue(at now: Instant, in store: borrowing RecordStore) -> [Key] {
+    private mutating func takeDue(at now: Instant, in store: borrowing RecordStore) -> [GrepvineKey]
+    {
         guard nextScan <= now else { return [] }
         nextScan = now + Self.interval
         if remaining.isEmpty {
@@ -37,7 +38,7 @@ package struct OrphanChunkCollector {
                 unreferencedSince[key] = nil
             }
         }
-        var (due, chunks): ([Key], Int) = ([], 0)
+        var (due, chunks): ([GrepvineKey], Int) = ([], 0)
         while due.count < Self.maxChecksPerScan.collections, chunks < Self.maxChecksPerScan.chunks,
             let next = remaining.popLast()
         {
@@ -55,14 +56,14 @@ private struct LocalCollection {
     var unreferenced: [(name: [UInt8], isSuperseded: Bool)] = []
     var hasEvictedChunk = false
 
-    init(_ key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica) {
+    init(_ key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica) {
         // `loadRecord` counts as an access and delays eviction, so it is only for spilled roots.
         let view = replica.store.find(key)
         let version = view?.version ?? .zero
         var listed: Set<[UInt8]> = []
         if let view, view.contentType.isChunked, view.isLive(at: context.now.wall) {
             let root =
-                view.isStub ? replica.loadRecord(key, Partition(of: key), &context) : view.record
+                view.isStub ? replica.loadRecord(key, Partition(of: key), context) : view.record
             listed = Set(RootRecord.chunkNames(in: root?.value ?? []))
         }
         let stored = replica.store.chunkNames(of: key)
@@ -80,10 +81,10 @@ private struct LocalCollection {
 extension OrphanChunkCollector {
     /// Returns whether a collection has an unreferenced chunk with a timestamp up to `limit`.
     static func hasOrphans(
-        _ key: Key, upTo limit: HybridTimestamp, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ key: GrepvineKey, upTo limit: HybridTimestamp, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
-        LocalCollection(key, &context, &replica).unreferenced.contains {
+        LocalCollection(key, context, replica).unreferenced.contains {
             replica.store.find(InternalKey.chunk($0.name, of: key)).map { $0.clock <= limit }
                 == true
         }
@@ -91,39 +92,39 @@ extension OrphanChunkCollector {
 
     /// Checks the collections that the store reports as changed.
     package mutating func checkChangedCollections(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
-        for key in replica.takeChangedCollections() { checkChanged(key, &context, &replica) }
+        for key in replica.takeChangedCollections() { checkChanged(key, context, replica) }
     }
 
     private mutating func checkChanged(
-        _ key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let collection = LocalCollection(key, &context, &replica)
+        let collection = LocalCollection(key, context, replica)
         // The collection was evicted while this root was being written.
         guard !collection.hasEvictedChunk else { return replica.evictCollection(key) }
         guard context.proposer(of: Partition(of: key), replica) == context.id else { return }
         let names = collection.unreferenced.filter(\.isSuperseded).map(\.name)
-        confirmOrphans(names, of: key, &context, &replica)
+        confirmOrphans(names, of: key, context, replica)
     }
 
     /// Continues the periodic scan. Called every 100 ms.
     package mutating func tick(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let keys = postponed.sorted()
         postponed = []
-        for key in keys { checkChanged(key, &context, &replica) }
+        for key in keys { checkChanged(key, context, replica) }
         if nextScan <= context.now.instant {
             replica.pinnedChunks.removeExpired(at: context.now.instant)
         }
         for key in takeDue(at: context.now.instant, in: replica.store) {
-            scan(key, &context, &replica)
+            scan(key, context, replica)
         }
     }
 
     private mutating func scan(
-        _ key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let (partition, now) = (Partition(of: key), context.now.instant)
         guard context.isEstablishedOwner(of: partition),
@@ -133,7 +134,7 @@ extension OrphanChunkCollector {
             unreferencedSince[key] = nil
             return
         }
-        let collection = LocalCollection(key, &context, &replica)
+        let collection = LocalCollection(key, context, replica)
         guard !collection.hasEvictedChunk else { return replica.evictCollection(key) }
         // A writer gets time to finish and to delete its own garbage. Other owners wait longest,
         // because they collect only the chunks that the proposer does not have.
@@ -150,13 +151,13 @@ extension OrphanChunkCollector {
             if first + grace <= now { overdue.append(name) }
         }
         unreferencedSince[key] = since.isEmpty ? nil : since
-        confirmOrphans(overdue, of: key, &context, &replica)
+        confirmOrphans(overdue, of: key, context, replica)
     }
 
     /// Rewrites a collection unchanged, so that no earlier write that references the chunks can
     /// still be applied. `deleteOrphanChunks` receives the result.
     private mutating func confirmOrphans(
-        _ names: [[UInt8]], of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ names: [[UInt8]], of key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let names = names.filter { !replica.pinnedChunks.mustKeep($0, of: key) }
         guard !names.isEmpty, context.isSoleOwner || context.time.isKnown,
@@ -175,8 +176,8 @@ extension OrphanChunkCollector {
     /// Deletes the suspected chunks that their collection does not reference, judging by its value
     /// as confirmed by a quorum. If the confirmation failed, the scan finds the chunks again.
     package mutating func deleteOrphanChunks(
-        _ collection: Key, holding response: Response, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ collection: GrepvineKey, holding response: Response, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let suspected = self.suspected.removeValue(forKey: collection),
             case .atomic(let reply, _) = response
@@ -187,6 +188,6 @@ extension OrphanChunkCollector {
         case .null: break
         default: return
         }
-        replica.deleteChunks(suspected.filter { !listed.contains($0) }, of: collection, &context)
+        replica.deleteChunks(suspected.filter { !listed.contains($0) }, of: collection, context)
     }
 }

@@ -14,8 +14,8 @@ package struct ForwardedCommandOutcomeQuery: DecodablePeerMessage, Equatable {
     /// higher.
     var forwardedAt: HybridTimestamp
     /// The version of the record that the command produced, if another replica has reported it.
-    var version: Version?
-    var key: Key
+    var version: GrepvineVersion?
+    var key: GrepvineKey
 
     private static let headerSize = 32
 
@@ -29,21 +29,24 @@ package struct ForwardedCommandOutcomeQuery: DecodablePeerMessage, Equatable {
         return body.bytes
     }
 
-    init(requestID: UInt64, forwardedAt: HybridTimestamp, version: Version?, key: Key) {
+    init(
+        requestID: UInt64, forwardedAt: HybridTimestamp, version: GrepvineVersion?, key: GrepvineKey
+    ) {
         (self.requestID, self.forwardedAt, self.version, self.key) = (
             requestID, forwardedAt, version, key
         )
     }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count > Self.headerSize, body.count <= Self.headerSize + Key.maxLength else {
+        guard body.count > Self.headerSize, body.count <= Self.headerSize + GrepvineKey.maxLength
+        else {
             return nil
         }
         requestID = body.word(at: 0)
         forwardedAt = HybridTimestamp(rawValue: body.word(at: 8))
         let reported = body.version(at: 16)
         version = reported == .zero ? nil : reported
-        key = Key(Array(body[Self.headerSize...]))
+        key = GrepvineKey(Array(body[Self.headerSize...]))
     }
 }
 
@@ -58,7 +61,7 @@ package enum OutcomeReply: DecodablePeerMessage, Equatable {
     case rejected
     /// The replica accepted the record that the command produced. A newer write may have replaced
     /// it since.
-    case accepted(Version, response: [UInt8])
+    case accepted(GrepvineVersion, response: [UInt8])
     /// The replica does not know the outcome, because it has restarted or has dropped entries from
     /// its reply cache.
     case unknown

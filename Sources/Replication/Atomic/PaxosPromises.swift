@@ -12,9 +12,9 @@ package import GrepvineDistCore
 package struct PaxosPromises: Sendable {
     /// The promise on one key.
     private struct Promise {
-        var key: Key
+        var key: GrepvineKey
         let hash: KeyHash
-        var ballot: Version
+        var ballot: GrepvineVersion
         let grantedAt: Instant
         /// Since when the key has been promised without being written or reported by `overdue`. A
         /// takeover keeps this time, so that later proposers cannot hide an abandoned ballot.
@@ -24,14 +24,14 @@ package struct PaxosPromises: Sendable {
         var transaction: CommitRecord.ID?
         /// Lower ballots that held the promise earlier. Their proposers may still write if the
         /// current one does not, so the values that they read must be protected too.
-        var preempted: [Version] = []
+        var preempted: [GrepvineVersion] = []
         var isOpen = true
         var reports = 0
         var checkpointBytes = 0
 
         /// The value of `preempted` after a higher ballot takes over: at most 16 ballots, rarely
         /// more than two.
-        var preemptedAfterTakeover: [Version] { preempted.suffix(15) + [ballot] }
+        var preemptedAfterTakeover: [GrepvineVersion] { preempted.suffix(15) + [ballot] }
     }
 
     /// Limit on the keys that `overdue` reports at once. Each of them costs a Paxos round.
@@ -52,7 +52,7 @@ package struct PaxosPromises: Sendable {
     /// promise, or the promise was the intent of a transaction that may still write.
     private var provisional: Set<KeyHash> = []
     /// Recovery has never stored a version at or above this one below a promise.
-    package private(set) var provisionalLimit = Version.zero
+    package private(set) var provisionalLimit = GrepvineVersion.zero
     private var nextScan = Instant.start
     /// An upper bound on the bytes that `all` and the marks of recovered intents take in a
     /// checkpoint.
@@ -75,7 +75,7 @@ package struct PaxosPromises: Sendable {
     private var promises: some Sequence<Promise> { slots.lazy.filter(\.isOpen) }
 
     /// All open promises, ordered by key and then by ascending ballot.
-    package var all: [(key: Key, ballot: Version, transaction: CommitRecord.ID?)] {
+    package var all: [(key: GrepvineKey, ballot: GrepvineVersion, transaction: CommitRecord.ID?)] {
         promises.sorted { $0.key < $1.key }.flatMap { promise in
             promise.preempted.map { (promise.key, $0, nil) }
                 + [(promise.key, promise.ballot, promise.transaction)]
@@ -83,7 +83,7 @@ package struct PaxosPromises: Sendable {
     }
 
     /// The ballot promised for the key, if any. Writes with a lower version are rejected.
-    package func ballot(of hash: KeyHash) -> Version? {
+    package func ballot(of hash: KeyHash) -> GrepvineVersion? {
         index.slot(of: hash.bits).map { slots[$0].ballot }
     }
 
@@ -127,7 +127,7 @@ package struct PaxosPromises: Sendable {
     }
 
     /// Whether an unfinished transaction is ordered before this version of the key.
-    package func hasIntent(below version: Version, of hash: KeyHash) -> Bool {
+    package func hasIntent(below version: GrepvineVersion, of hash: KeyHash) -> Bool {
         guard let slot = index.slot(of: hash.bits) else { return false }
         return slots[slot].transaction != nil && slots[slot].ballot < version
     }
@@ -140,7 +140,7 @@ package struct PaxosPromises: Sendable {
             && hasPromise(in: partition, upTo: provisionalLimit.clock)
     }
 
-    package var provisionalKeys: [Key] {
+    package var provisionalKeys: [GrepvineKey] {
         provisional.compactMap { index.slot(of: $0.bits) }.map { slots[$0].key }.sorted()
     }
 
@@ -152,13 +152,13 @@ package struct PaxosPromises: Sendable {
     }
 
     /// Whether a proposer that has not read this version may still overwrite it.
-    package func isProvisional(_ version: Version, of hash: KeyHash) -> Bool {
+    package func isProvisional(_ version: GrepvineVersion, of hash: KeyHash) -> Bool {
         hasProvisionalKeys && provisional.contains(hash) && version < ballot(of: hash) ?? .zero
     }
 
     /// Notes that the record of a promised key is about to be replaced.
     package mutating func recordStore(
-        of version: Version, replacing stored: Version, _ hash: KeyHash
+        of version: GrepvineVersion, replacing stored: GrepvineVersion, _ hash: KeyHash
     ) {
         guard let slot = index.slot(of: hash.bits) else { return }
         let end = min(version, slots[slot].ballot)
@@ -170,14 +170,15 @@ package struct PaxosPromises: Sendable {
 
     /// For a version below the stored one: whether a round may have read an older record here, and
     /// written above the version.
-    package func mayHaveSkipped(_ version: Version, of hash: KeyHash) -> Bool {
+    package func mayHaveSkipped(_ version: GrepvineVersion, of hash: KeyHash) -> Bool {
         version < provisionalLimit || skipped.mayContain(version, of: hash)
     }
 
     /// Handles a Paxos prepare by promising `ballot` for the key. Returns false if a higher ballot
     /// is already promised, another transaction holds the key's promise, or too many are open.
     package mutating func grant(
-        _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID? = nil,
+        _ ballot: GrepvineVersion, _ key: GrepvineKey, _ hash: KeyHash,
+        for transaction: CommitRecord.ID? = nil,
         now: Instant
     ) -> Bool {
         if let slot = index.slot(of: hash.bits) {
@@ -193,7 +194,8 @@ package struct PaxosPromises: Sendable {
 
     /// Restores a promise persisted by a previous boot. Restore each key's promises oldest first.
     package mutating func restore(
-        _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID?,
+        _ ballot: GrepvineVersion, _ key: GrepvineKey, _ hash: KeyHash,
+        for transaction: CommitRecord.ID?,
         now: Instant
     ) {
         let held = index.slot(of: hash.bits)
@@ -260,7 +262,7 @@ package struct PaxosPromises: Sendable {
 
     /// Ends the key's promises for `ballot` and all lower ballots, after that ballot's proposer has
     /// written.
-    package mutating func end(upTo ballot: Version, of hash: KeyHash) {
+    package mutating func end(upTo ballot: GrepvineVersion, of hash: KeyHash) {
         guard let slot = index.slot(of: hash.bits) else { return }
         if slots[slot].ballot <= ballot {
             remove(hash)
@@ -273,14 +275,14 @@ package struct PaxosPromises: Sendable {
     }
 
     /// Whether a proposer that has lost the key's promise may still write above `version`.
-    package func hasPreemptedBallot(above version: Version, of hash: KeyHash) -> Bool {
+    package func hasPreemptedBallot(above version: GrepvineVersion, of hash: KeyHash) -> Bool {
         index.slot(of: hash.bits).flatMap { slots[$0].preempted.last } ?? .zero > version
     }
 
     /// Releases the promise of a proposer that will never write. The promise returns to the ballot
     /// that it last preempted, if any. Returns false if the ballot had no promise.
     @discardableResult
-    package mutating func release(_ ballot: Version, of hash: KeyHash) -> Bool {
+    package mutating func release(_ ballot: GrepvineVersion, of hash: KeyHash) -> Bool {
         guard let slot = index.slot(of: hash.bits) else { return false }
         if slots[slot].ballot != ballot {
             guard let position = slots[slot].preempted.firstIndex(of: ballot) else { return false }
@@ -305,7 +307,7 @@ package struct PaxosPromises: Sendable {
         index.remove(hash.bits, slot: slot)
         checkpointBytes -= slots[slot].checkpointBytes
         if hasProvisionalKeys { provisional.remove(hash) }
-        (slots[slot].isOpen, slots[slot].key) = (false, Key([]))
+        (slots[slot].isOpen, slots[slot].key) = (false, GrepvineKey([]))
         freed.append(hash)
         if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
     }
@@ -317,7 +319,7 @@ package struct PaxosPromises: Sendable {
     /// on every call, because the scans would slow down the transaction that has filled it.
     package mutating func overdue(
         since time: Instant, now: Instant
-    ) -> (keys: [Key], transactions: [CommitRecord.ID]) {
+    ) -> (keys: [GrepvineKey], transactions: [CommitRecord.ID]) {
         if !retries.isEmpty { retries = retries.filter { $0.value > time } }
         guard count < Self.promisesPerScanPause || nextScan <= now else { return ([], []) }
         nextScan = now + .milliseconds(100) * (count / Self.promisesPerScanPause)
@@ -333,7 +335,7 @@ package struct PaxosPromises: Sendable {
             }
         }
         abandoned.sort { ($0.since, $0.hash) < ($1.since, $1.hash) }
-        var keys: [Key] = []
+        var keys: [GrepvineKey] = []
         for (_, _, slot) in abandoned.prefix(Self.maxOverdueKeys) {
             slots[slot].openSince = now
             slots[slot].reports += 1

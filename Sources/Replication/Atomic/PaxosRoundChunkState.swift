@@ -15,7 +15,7 @@ struct PaxosRoundChunkState {
     /// Number of chunk writes in flight.
     var outstanding = 0
     /// New chunks whose writes have not started. One starts whenever another finishes.
-    var unsent: [(chunk: Record, base: Key)] = []
+    var unsent: [(chunk: Record, base: GrepvineKey)] = []
     /// The collection's main record, which is written after its new chunks.
     var mainRecord: Record?
     /// Names of the chunks that the new main record no longer references.
@@ -23,7 +23,7 @@ struct PaxosRoundChunkState {
     /// Names of the new chunks that replicas may have stored.
     var added: [[UInt8]] = []
     /// The failure of a chunk write, if any.
-    var failure: Failure?
+    var failure: GrepvineFailure?
     /// Whether a quorum does not have one of the chunks that the round needs.
     var isIncomplete = false
     /// Whether a chunk was evicted, which means that the whole collection was.
@@ -33,7 +33,7 @@ struct PaxosRoundChunkState {
 extension AtomicCommand {
     /// Applies one command of a round, which reads the chunks that it needs from the local store.
     func apply(
-        to value: inout StoredValue?, of key: Key, _ context: Context,
+        to value: inout StoredValue?, of key: GrepvineKey, _ context: Context,
         _ store: borrowing RecordStore
     ) -> CommandReply {
         guard let chunks = value?.chunks else { return apply(to: &value, context) }
@@ -50,12 +50,14 @@ extension AtomicCommand {
 }
 
 extension NodeContext {
-    func split(_ value: StoredValue?, of key: Key, under ballot: Version) -> ChunkedWrite? {
+    func split(_ value: StoredValue?, of key: GrepvineKey, under ballot: GrepvineVersion)
+        -> ChunkedWrite?
+    {
         value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: limits.chunkSize) }
     }
 
     /// The context in which commands run now.
-    func commandContext(version: Version? = nil) -> AtomicCommand.Context {
+    func commandContext(version: GrepvineVersion? = nil) -> AtomicCommand.Context {
         var context = AtomicCommand.Context(
             now: now.wall, maxValueSize: clusterMaxValueSize, version: version,
             maxReplySize: limits.maxReplySize, rules: prefixRules, pathType: JSONQuery.self)
@@ -65,7 +67,7 @@ extension NodeContext {
 }
 
 extension Record {
-    init(_ chunk: ChunkedWrite.NewChunk, _ ballot: Version) {
+    init(_ chunk: ChunkedWrite.NewChunk, _ ballot: GrepvineVersion) {
         self.init(
             key: chunk.key, version: ballot, contentType: chunk.contentType, value: chunk.text)
     }
@@ -83,7 +85,7 @@ extension Record {
 extension ChunkedWrite.NewChunk {
     /// The key of the record against which the chunk is sent as a delta. A chunk of unknown origin
     /// replaces a dropped one, or has elements of the main record.
-    func base(in collection: Key, dropping dropped: [[UInt8]]) -> Key {
+    func base(in collection: GrepvineKey, dropping dropped: [[UInt8]]) -> GrepvineKey {
         (origin ?? dropped.first).map { InternalKey.chunk($0, of: collection) } ?? collection
     }
 }
@@ -100,41 +102,42 @@ extension WriteCoordinator.Outcome {
 
     /// The failure of the commands that produced a write; nil if it succeeded. It has no version,
     /// because a client cannot retry its own command under the version of a whole round.
-    func failure(_ context: borrowing NodeContext) -> Failure? {
+    func failure(_ context: NodeContext) -> GrepvineFailure? {
         switch self {
         case .written: return nil
         case .conflict(let newer, let isDefinite):
             let cause = "conflict with a concurrent write (version \(newer))"
-            return Failure(.conflict, cause: cause, outcome: isDefinite ? .notApplied : .unknown)
+            return GrepvineFailure(
+                .conflict, cause: cause, outcome: isDefinite ? .notApplied : .unknown)
         case .failed(let quorumFailure):
             let failure = context.failure(for: quorumFailure)
             return failure.isDefinite
-                ? failure : Failure(failure.code, cause: failure.cause, outcome: .unknown)
+                ? failure : GrepvineFailure(failure.code, cause: failure.cause, outcome: .unknown)
         }
     }
 
     /// The failure of a command whose new chunk was not stored; nil if it was. No record references
     /// the chunk yet, so the command has had no effect.
-    func chunkFailure(_ context: borrowing NodeContext) -> Failure? {
+    func chunkFailure(_ context: NodeContext) -> GrepvineFailure? {
         failure(context)?.with(.notApplied)
     }
 }
 
 extension LocalReplica {
     /// This replica's copy of a chunk. A chunk is never written twice, so any copy is current.
-    mutating func localChunk(
-        _ name: [UInt8], of key: Key, _ context: inout NodeContext
+    func localChunk(
+        _ name: [UInt8], of key: GrepvineKey, _ context: NodeContext
     ) -> [UInt8]? {
         // The name may come from a client. With a slash, it could name a chunk of another key.
         guard !name.contains(UInt8(ascii: "/")) else { return nil }
         let stored = loadRecord(
-            InternalKey.chunk(name, of: key), Partition(of: key), &context)
+            InternalKey.chunk(name, of: key), Partition(of: key), context)
         guard let stored, stored.kind == .value, stored.contentType.isChunk else { return nil }
         return stored.value
     }
 
     /// Deletes chunks that their collection no longer references, except those that are pinned.
-    func deleteChunks(_ names: [[UInt8]], of collection: Key, _ context: inout NodeContext) {
+    func deleteChunks(_ names: [[UInt8]], of collection: GrepvineKey, _ context: NodeContext) {
         for name in names where !pinnedChunks.mustKeep(name, of: collection) {
             let chunk = InternalKey.chunk(name, of: collection)
             let ballot = context.clock.nextBallot(at: context.now.wall)
@@ -143,9 +146,9 @@ extension LocalReplica {
     }
 }
 
-extension Failure {
-    static func chunkLost(of collection: Key) -> Failure {
-        Failure(
+extension GrepvineFailure {
+    static func chunkLost(of collection: GrepvineKey) -> GrepvineFailure {
+        GrepvineFailure(
             .dataLoss,
             "a chunk of the collection '\(collection)' is missing on its replicas (delete the key"
                 + " or restore it from a backup); nothing was written")

@@ -12,34 +12,34 @@ package struct PinnedCollectionChunks {
 
     /// The end of each pin, by chunk key. Every entry belongs to a stored chunk, which bounds the
     /// table.
-    private var expiries: [Key: Instant] = [:]
+    private var expiries: [GrepvineKey: Instant] = [:]
 
     /// The end of each pin that another node has announced, by collection key. Transactions run on
     /// any node, and leave all chunks that they drop from these collections to the proposer.
-    private var announced: [Key: Instant] = [:]
+    private var announced: [GrepvineKey: Instant] = [:]
 
-    package mutating func pin(allChunksOf collection: Key, now: Instant) {
+    package mutating func pin(allChunksOf collection: GrepvineKey, now: Instant) {
         announced[collection] = now + Self.duration
     }
 
     /// Ends the pin of a chunk that no longer exists. Returns false if it had none.
-    mutating func unpin(_ name: [UInt8], of collection: Key) -> Bool {
+    mutating func unpin(_ name: [UInt8], of collection: GrepvineKey) -> Bool {
         expiries.removeValue(forKey: InternalKey.chunk(name, of: collection)) != nil
     }
 
     /// Whether a reader on any node may still need the chunk.
-    func mustKeep(_ name: [UInt8], of collection: Key) -> Bool {
+    func mustKeep(_ name: [UInt8], of collection: GrepvineKey) -> Bool {
         announced[collection] != nil || contains(name, of: collection)
     }
 
     /// Pins all chunks that the root record of a collection references.
-    mutating func pin(chunksOf root: [UInt8], in collection: Key, now: Instant) {
+    mutating func pin(chunksOf root: [UInt8], in collection: GrepvineKey, now: Instant) {
         for name in RootRecord.chunkNames(in: root) {
             expiries[InternalKey.chunk(name, of: collection)] = now + Self.duration
         }
     }
 
-    func contains(_ name: [UInt8], of collection: Key) -> Bool {
+    func contains(_ name: [UInt8], of collection: GrepvineKey) -> Bool {
         !expiries.isEmpty && expiries[InternalKey.chunk(name, of: collection)] != nil
     }
 
@@ -53,15 +53,15 @@ package struct PinnedCollectionChunks {
 package struct ChunksPinnedMessage: DecodablePeerMessage, Equatable {
     package static let kind = PeerMessageKind.chunksPinned
 
-    package var collection: Key
+    package var collection: GrepvineKey
 
-    init(_ collection: Key) { self.collection = collection }
+    init(_ collection: GrepvineKey) { self.collection = collection }
 
     package func encoded() -> [UInt8] { collection.bytes }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
         let bytes = Array(body)
-        guard Key.validationError(bytes) == nil else { return nil }
-        collection = Key(bytes)
+        guard GrepvineKey.validationError(bytes) == nil else { return nil }
+        collection = GrepvineKey(bytes)
     }
 }

@@ -32,7 +32,7 @@ package struct Proposer {
         queues.all.compactMap(\.round?.ballot).min()?.clock
     }
 
-    func hasRound(on key: Key) -> Bool { queues[key]?.round != nil }
+    func hasRound(on key: GrepvineKey) -> Bool { queues[key]?.round != nil }
 
     package mutating func releaseSpareCapacity() { queues.releaseSpareCapacity() }
 
@@ -47,24 +47,24 @@ package struct Proposer {
     // MARK: Rounds
 
     mutating func propose(
-        _ queued: QueuedCommand, on key: Key, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ queued: QueuedCommand, on key: GrepvineKey, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard context.isSoleOwner || context.time.isKnown else {
             return sendReply(
-                queued.requester, .failure(NodeContext.timeUnknown), &context)
+                queued.requester, .failure(NodeContext.timeUnknown), context)
         }
         guard count < context.limits.maxPendingOperations else {
             context.metrics.overloaded += 1
-            return sendReply(queued.requester, .failure(Self.tooManyCommands), &context)
+            return sendReply(queued.requester, .failure(Self.tooManyCommands), context)
         }
         guard !replica.lacksSpace(for: queued.command, on: key, context) else {
             context.metrics.overloaded += 1
             let failure = context.outOfSpace(on: context.id)
-            return sendReply(queued.requester, .failure(failure), &context)
+            return sendReply(queued.requester, .failure(failure), context)
         }
         count += 1
-        replica.countRead(of: key, by: queued, &context)
+        replica.countRead(of: key, by: queued, context)
         queues.append(queued, on: key, replica.store)
         guard let span = context.currentSpan, let queue = queues[key] else { return }
         if queue.span?.isOpen != true { queue.span = span.successor }
@@ -76,7 +76,7 @@ package struct Proposer {
     ///
     /// - Returns: The round's read, which must start before the local replica changes.
     package mutating func startRound(
-        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) -> QuorumReadRequest? {
         queue.isReady = false
         guard queue.round == nil, !queue.isBackingOff else { return nil }
@@ -91,7 +91,7 @@ package struct Proposer {
         let size = queue.nextBatchSize(isShortOfSpace: replica.store.isShortOfSpace)
         let round = queue.beginRound(of: size)
         context.takeLead(afterConflicts: queue.conflicts)
-        dropLateCommands(of: round, &context)
+        dropLateCommands(of: round, context)
         guard !round.batch.isEmpty else {
             queue.endRound()
             queues.advance(queue)
@@ -102,8 +102,8 @@ package struct Proposer {
             round.fenceLimit = max(round.fenceLimit, limit ?? .zero)
             if limit == nil { round.rewrites = true }
         }
-        plan(round, of: queue, &context, &replica)
-        reportLargeRound(of: queue, &context)
+        plan(round, of: queue, context, replica)
+        reportLargeRound(of: queue, context)
         return QuorumReadRequest(
             key: queue.key, ballot: round.ballot,
             purpose: .atomic(rewrites: round.rewrites), atLeast: .zero,
@@ -114,13 +114,13 @@ package struct Proposer {
     /// Fails the commands of a new round that have timed out, or whose `maxBallot` the round's
     /// ballot could exceed (rule C6).
     private mutating func dropLateCommands(
-        of round: CommandQueue.Round, _ context: inout NodeContext
+        of round: CommandQueue.Round, _ context: NodeContext
     ) {
         round.batch.removeAll { queued in
             let hasTimedOut = queued.deadline <= context.now.instant
             guard hasTimedOut || queued.maxBallot <= context.clockForClients else { return false }
             sendReply(
-                queued.requester, .failure(hasTimedOut ? .queueTimeout : .lateCommand), &context)
+                queued.requester, .failure(hasTimedOut ? .queueTimeout : .lateCommand), context)
             count -= 1
             return true
         }
@@ -128,7 +128,7 @@ package struct Proposer {
 
     /// Keeps the replicas from taking the promise of a large round for abandoned. They would
     /// otherwise preempt every attempt that takes more than a second.
-    private func reportLargeRound(of queue: CommandQueue, _ context: inout NodeContext) {
+    private func reportLargeRound(of queue: CommandQueue, _ context: NodeContext) {
         guard let round = queue.round, let ballot = round.ballot,
             round.batch.reduce(queue.chunkBytesLoaded, { $0 + $1.command.size })
                 > CommandQueue.largeRoundSize
@@ -142,47 +142,47 @@ package struct Proposer {
 
     /// Handles the outcome of phase 1. If `rewrites`, the value is safe only under the ballot.
     package mutating func handleRead(
-        _ outcome: ReadCoordinator.Outcome, of key: Key, rewrites: Bool,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, rewrites: Bool,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         if rewrites { queues[key]?.round?.rewrites = true }
-        continueRound(on: key, reading: outcome, &context, &replica)
+        continueRound(on: key, reading: outcome, context, replica)
     }
 
     /// Continues a round whose phase 1 has found the version of its local copy on a quorum.
     package mutating func confirmLocalCopy(
-        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let round = queue.round, let copy = takeLocalCopy(of: round) else { return }
         switch copy.result {
         case .unchanged:
-            replica.releaseEverywhere(round.ballot, on: queue.key, &context)
-            finishRound(of: queue, .atomic(.ok, copy.version), &context)
+            replica.releaseEverywhere(round.ballot, on: queue.key, context)
+            finishRound(of: queue, .atomic(.ok, copy.version), context)
         case .write(let request):
-            context.events.append(.accept(request))
+            context.emit(.accept(request))
         case .open(let outcome, let earlier):
-            let result = earlier ?? evaluate(round, on: queue.key, outcome, &context, &replica)
-            continueRound(round, of: queue, with: result, outcome, &context, &replica)
+            let result = earlier ?? evaluate(round, on: queue.key, outcome, context, replica)
+            continueRound(round, of: queue, with: result, outcome, context, replica)
         }
     }
 
     /// Continues a round after phase 1, and applies its commands to the value that was read.
     private mutating func continueRound(
-        on key: Key, reading outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        on key: GrepvineKey, reading outcome: ReadCoordinator.Outcome, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let queue = queues[key], let round = queue.round else { return }
         if case .failed(let quorumFailure) = outcome {
             _ = takeLocalCopy(of: round)
             let failure = context.failure(for: quorumFailure)
-            return abortRound(of: queue, failure, &context, &replica)
+            return abortRound(of: queue, failure, context, replica)
         }
         if !round.rewrites, round.localCopy?.matches(outcome) == true {
-            return confirmLocalCopy(of: queue, &context, &replica)
+            return confirmLocalCopy(of: queue, context, replica)
         }
         _ = takeLocalCopy(of: round)
-        let result = evaluate(round, on: key, outcome, &context, &replica)
-        continueRound(round, of: queue, with: result, outcome, &context, &replica)
+        let result = evaluate(round, on: key, outcome, context, replica)
+        continueRound(round, of: queue, with: result, outcome, context, replica)
     }
 
     /// Starts phase 2 if the commands have changed the value. Commands that were expected only to
@@ -190,12 +190,12 @@ package struct Proposer {
     /// restarts with a prepare.
     private mutating func continueRound(
         _ round: CommandQueue.Round, of queue: CommandQueue, with result: CommandQueue.Evaluation,
-        _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ outcome: ReadCoordinator.Outcome, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let key = queue.key
         guard result.missingChunks.isEmpty else {
-            return loadChunks(result.missingChunks, of: key, outcome, &context, &replica)
+            return loadChunks(result.missingChunks, of: key, outcome, context, replica)
         }
         if round.replies.count < round.batch.count {
             queue.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
@@ -203,67 +203,67 @@ package struct Proposer {
         }
         guard result.hasChanged || round.chunks.isEvicted || round.rewrites || result.isBelowFence
         else {
-            replica.releaseEverywhere(round.ballot, on: key, &context)
-            return finishRound(of: queue, .atomic(.ok, result.version), &context)
+            replica.releaseEverywhere(round.ballot, on: key, context)
+            return finishRound(of: queue, .atomic(.ok, result.version), context)
         }
         guard let ballot = round.ballot else {
             queue.needsPromise = true
-            return requeueRound(key, &context)
+            return requeueRound(key, context)
         }
         if !result.hasChanged, result.after != nil {
-            context.events.append(.rewritten(version: ballot, original: result.version))
+            context.emit(.rewritten(version: ballot, original: result.version))
         }
         round.admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
-        write(result.after, replacing: result.before, on: key, under: ballot, &context)
+        write(result.after, replacing: result.before, on: key, under: ballot, context)
     }
 
     /// Replies to the commands of a round whose write a quorum has accepted.
     package mutating func finishAcceptedRound(
-        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let round = queue.round, let ballot = round.ballot else { return }
-        if round.usesChunks { replica.deleteChunks(round.chunks.dropped, of: queue.key, &context) }
-        finishRound(of: queue, .atomic(.ok, ballot), &context)
+        if round.usesChunks { replica.deleteChunks(round.chunks.dropped, of: queue.key, context) }
+        finishRound(of: queue, .atomic(.ok, ballot), context)
     }
 
     /// Handles the outcome of phase 2.
     package mutating func handleWrite(
-        _ outcome: WriteCoordinator.Outcome, of queue: CommandQueue, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ outcome: WriteCoordinator.Outcome, of queue: CommandQueue, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let failure = outcome.failure(context) else {
-            return finishAcceptedRound(of: queue, &context, &replica)
+            return finishAcceptedRound(of: queue, context, replica)
         }
-        guard !failure.isDefinite else { return abortRound(of: queue, failure, &context, &replica) }
-        finishRound(of: queue, .failure(failure), &context)
+        guard !failure.isDefinite else { return abortRound(of: queue, failure, context, replica) }
+        finishRound(of: queue, .failure(failure), context)
     }
 
     /// Ends a round that has had no effect and never will. After a conflict it is tried again.
     private mutating func abortRound(
-        of queue: CommandQueue, _ failure: Failure, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        of queue: CommandQueue, _ failure: GrepvineFailure, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let round = queue.round else { return }
         let willRetry = failure.code == .conflict
-        replica.deleteChunks(round.chunks.added, of: queue.key, &context)
-        replica.releaseEverywhere(round.ballot, on: queue.key, willRetry: willRetry, &context)
-        guard !willRetry else { return backOff(queue.key, &context) }
-        finishRound(of: queue, .failure(failure), &context)
+        replica.deleteChunks(round.chunks.added, of: queue.key, context)
+        replica.releaseEverywhere(round.ballot, on: queue.key, willRetry: willRetry, context)
+        guard !willRetry else { return backOff(queue.key, context) }
+        finishRound(of: queue, .failure(failure), context)
     }
 
     private mutating func finishRound(
-        _ key: Key, _ response: Response, _ context: inout NodeContext
+        _ key: GrepvineKey, _ response: Response, _ context: NodeContext
     ) {
-        if let queue = queues[key] { finishRound(of: queue, response, &context) }
+        if let queue = queues[key] { finishRound(of: queue, response, context) }
     }
 
     /// Finishes the round and sends each command its own reply, or the shared failure if the round
     /// failed.
     private mutating func finishRound(
-        of queue: CommandQueue, _ response: Response, _ context: inout NodeContext
+        of queue: CommandQueue, _ response: Response, _ context: NodeContext
     ) {
         guard let round = queue.round else { return }
-        if queue.shouldSplitRound(after: response) { return requeueRound(queue.key, &context) }
+        if queue.shouldSplitRound(after: response) { return requeueRound(queue.key, context) }
         if !InternalKey.isSystemRecord(queue.key.bytes) {
             context.metrics.atomicCommands += UInt64(round.batch.count)
         }
@@ -271,9 +271,9 @@ package struct Proposer {
             let requester = round.batch[index].requester
             if case .atomic(_, let version) = response {
                 let version = round.version(ofCommand: index, below: version)
-                sendReply(requester, .atomic(round.replies[index], version), &context)
+                sendReply(requester, .atomic(round.replies[index], version), context)
             } else {
-                sendReply(requester, response, &context)
+                sendReply(requester, response, context)
             }
         }
         count -= round.batch.count
@@ -283,12 +283,12 @@ package struct Proposer {
     }
 
     /// Abandons the round and returns its commands to the front of the queue.
-    private mutating func requeueRound(_ key: Key, _ context: inout NodeContext) {
+    private mutating func requeueRound(_ key: GrepvineKey, _ context: NodeContext) {
         guard let queue = queues[key], let round = queue.round else { return }
         if !round.chunks.loaded.isEmpty {
             queue.chunkBytesLoaded += round.chunks.loaded.values.reduce(0) { $0 + $1.count }
         }
-        guard !passReadsToProposer(queue, &context) else { return }
+        guard !passReadsToProposer(queue, context) else { return }
         queue.waiting.insert(contentsOf: round.batch, at: 0)
         queue.endRound()
         queues.markReady(queue)
@@ -296,7 +296,7 @@ package struct Proposer {
 
     /// Ends a round of reads that has met a write. A ballot here would preempt the key's proposer,
     /// which can order them with its writes instead. Returns false for any other round.
-    private mutating func passReadsToProposer(_ queue: CommandQueue, _ context: inout NodeContext)
+    private mutating func passReadsToProposer(_ queue: CommandQueue, _ context: NodeContext)
         -> Bool
     {
         guard let round = queue.round, round.ballot == nil,
@@ -304,7 +304,7 @@ package struct Proposer {
         else { return false }
         for var queued in round.batch {
             queued.needsProposer = true
-            context.events.append(.execute(queued, queue.key))
+            context.emit(.execute(queued, queue.key))
         }
         count -= round.batch.count
         queue.endRound()
@@ -314,26 +314,26 @@ package struct Proposer {
     }
 
     /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
-    private mutating func backOff(_ key: Key, _ context: inout NodeContext) {
+    private mutating func backOff(_ key: GrepvineKey, _ context: NodeContext) {
         guard let queue = queues[key] else { return }
         context.metrics.atomicCommandRetries += 1
-        guard !passReadsToProposer(queue, &context) else { return }
+        guard !passReadsToProposer(queue, context) else { return }
         (queue.needsPromise, queue.isBackingOff) = (true, true)
         queue.conflicts += 1
-        requeueRound(key, &context)
+        requeueRound(key, context)
         let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(64))
         let maxDelay = backoff.delay(doublings: queue.conflicts).wholeMilliseconds
         let delay = Int64(FastHash.fold(context.nextID(), context.clock.origin) % UInt64(maxDelay))
         context.schedule(.atomicCommandRetry(key), after: .milliseconds(1 + delay))
     }
 
-    package mutating func endBackoff(_ key: Key) {
+    package mutating func endBackoff(_ key: GrepvineKey) {
         guard let queue = queues[key], queue.isBackingOff else { return }
         queue.isBackingOff = false
         queues.markReady(queue)
     }
 
-    private static let tooManyCommands = Failure(
+    private static let tooManyCommands = GrepvineFailure(
         .overloaded,
         "too many atomic commands are pending on this node; retry later; nothing was written")
 
@@ -345,23 +345,23 @@ package struct Proposer {
     /// Sets the local copy of a new round, and gives the round a ballot unless the copy shows that
     /// the commands change nothing. A wrong prediction costs one round trip.
     private mutating func plan(
-        _ round: CommandQueue.Round, of queue: CommandQueue, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ round: CommandQueue.Round, of queue: CommandQueue, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let mayWrite = round.batch.contains(where: \.command.mayWrite)
         // The orphan collector deletes the chunks of a collection that is replaced unread.
         let isBlind = round.batch.allSatisfy { $0.command.mutation?.isBlind == true }
         guard isBlind || mayKeepLocalCopy(for: queue, context, replica),
-            let stored = replica.localCopy(of: queue.key, queue.hash, withValue: !isBlind, &context)
-        else { return assignBallot(to: round, if: mayWrite || queue.needsPromise, &context) }
+            let stored = replica.localCopy(of: queue.key, queue.hash, withValue: !isBlind, context)
+        else { return assignBallot(to: round, if: mayWrite || queue.needsPromise, context) }
         var copy = CommandQueue.LocalCopy(stored)
         if case .value(let record) = stored { copy.size = record.value.count }
         if mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize {
-            let result = evaluate(round, on: queue.key, stored, &context, &replica)
+            let result = evaluate(round, on: queue.key, stored, context, replica)
             let needsRewrite =
                 round.rewrites || result.isBelowFence || !result.missingChunks.isEmpty
             assignBallot(
-                to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, &context)
+                to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, context)
             // A short command such as SETRANGE can have a large result.
             copy.size += (result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
             for reply in round.replies { copy.size += reply.footprint }
@@ -372,7 +372,7 @@ package struct Proposer {
                 copy.result = write.map { .write($0) } ?? .open(stored, result)
             }
         } else {
-            assignBallot(to: round, if: mayWrite || queue.needsPromise, &context)
+            assignBallot(to: round, if: mayWrite || queue.needsPromise, context)
             copy.result = .open(stored, nil)
         }
         localCopyBytes += copy.size
@@ -380,7 +380,7 @@ package struct Proposer {
     }
 
     private func assignBallot(
-        to round: CommandQueue.Round, if isNeeded: Bool, _ context: inout NodeContext
+        to round: CommandQueue.Round, if isNeeded: Bool, _ context: NodeContext
     ) {
         if isNeeded { round.ballot = context.clock.nextBallot(at: context.now.wall) }
     }
@@ -388,7 +388,7 @@ package struct Proposer {
     /// Returns phase 2 of a round that neither drops nor adds chunks; nil for any other round.
     private func singleWrite(
         of result: CommandQueue.Evaluation, in round: CommandQueue.Round, of queue: CommandQueue,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> AcceptRequest? {
         guard let ballot = round.ballot, result.before?.contentType.isChunked != true,
             context.split(result.after, of: queue.key, under: ballot) == nil
@@ -404,7 +404,7 @@ package struct Proposer {
     private static let maxLocalCopySize = ReadPath.maxFastPathValueSize
 
     private func mayKeepLocalCopy(
-        for queue: CommandQueue, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        for queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard localCopyBytes < context.limits.maxPendingBytes / 8 else { return false }
         return !replica.store.hasLargeRecords
@@ -421,8 +421,8 @@ package struct Proposer {
 
     /// Applies the round's commands to the outcome of a read, and stores their replies.
     private mutating func evaluate(
-        _ round: CommandQueue.Round, on key: Key, _ outcome: ReadCoordinator.Outcome,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ round: CommandQueue.Round, on key: GrepvineKey, _ outcome: ReadCoordinator.Outcome,
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> CommandQueue.Evaluation {
         var value: StoredValue?
         if case .value(let record) = outcome { value = StoredValue(record) }
@@ -433,7 +433,7 @@ package struct Proposer {
             after: round.usesChunks && round.chunks.isEvicted ? nil : value)
         round.replies.removeAll(keepingCapacity: true)
         result.hasChanged = apply(
-            round, on: key, to: &result.after, result.version, &context, &replica)
+            round, on: key, to: &result.after, result.version, context, replica)
         result.isBelowFence = result.version < round.fenceLimit
         guard let chunks else { return result }
         queues[key]?.chunkBytesLoaded = chunks.bytesRead
@@ -446,8 +446,9 @@ package struct Proposer {
 
     /// Returns whether the commands have changed the value.
     private mutating func apply(
-        _ round: CommandQueue.Round, on key: Key, to value: inout StoredValue?, _ version: Version,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ round: CommandQueue.Round, on key: GrepvineKey, to value: inout StoredValue?,
+        _ version: GrepvineVersion,
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         let batch = round.batch
         var commandContext = context.commandContext(version: version).on(key)
@@ -470,7 +471,7 @@ package struct Proposer {
                 // This collection read is concurrent with the other commands of the batch, so it
                 // may see the value from before any of them ran.
                 round.replies.append(
-                    replica.reply(to: read, on: key, from: before, version, &context))
+                    replica.reply(to: read, on: key, from: before, version, context))
                 continue
             }
             if let mutation = command.mutation {
@@ -489,8 +490,8 @@ package struct Proposer {
             if command.isScript {
                 round.replies.append(
                     command.runScript(
-                        on: key, value: &value, isDelete: &isDelete, commandContext, &context,
-                        &replica))
+                        on: key, value: &value, isDelete: &isDelete, commandContext, context,
+                        replica))
                 value?.chunks = before?.chunks
             } else {
                 round.replies.append(
@@ -525,20 +526,20 @@ package struct Proposer {
     /// Loads the chunks of a large collection that a command needs, locally or with quorum reads,
     /// and then evaluates all commands of the Paxos round again.
     private mutating func loadChunks(
-        _ names: [[UInt8]], of collection: Key, _ outcome: ReadCoordinator.Outcome,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ names: [[UInt8]], of collection: GrepvineKey, _ outcome: ReadCoordinator.Outcome,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let deadline = queues[collection]?.round?.deadline else { return }
         var missing: [[UInt8]] = []
         for name in names {
-            if let chunk = replica.localChunk(name, of: collection, &context) {
+            if let chunk = replica.localChunk(name, of: collection, context) {
                 queues[collection]?.round?.chunks.loaded[name] = chunk
             } else {
                 missing.append(name)
             }
         }
         guard !missing.isEmpty else {
-            return continueRound(on: collection, reading: outcome, &context, &replica)
+            return continueRound(on: collection, reading: outcome, context, replica)
         }
         queues[collection]?.round?.chunks.outcome = outcome
         queues[collection]?.round?.chunks.reading = Set(missing)
@@ -551,8 +552,8 @@ package struct Proposer {
     }
 
     package mutating func handleChunkRead(
-        _ name: [UInt8], of collection: Key, _ found: ReadCoordinator.Outcome,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ name: [UInt8], of collection: GrepvineKey, _ found: ReadCoordinator.Outcome,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         // The read may belong to an earlier round, which has failed.
         guard let state = queues[collection]?.round?.chunks, let outcome = state.outcome,
@@ -561,9 +562,9 @@ package struct Proposer {
         switch found {
         case .value(let record): queues[collection]?.round?.chunks.loaded[name] = record.value
         case .failed(let quorumFailure):
-            replica.releaseEverywhere(queues[collection]?.round?.ballot, on: collection, &context)
+            replica.releaseEverywhere(queues[collection]?.round?.ballot, on: collection, context)
             let failure = context.failure(for: quorumFailure)
-            return finishRound(collection, .failure(failure), &context)
+            return finishRound(collection, .failure(failure), context)
         case .evicted: queues[collection]?.round?.chunks.isEvicted = true
         case .tombstone, .expired, .absent:
             queues[collection]?.round?.chunks.isIncomplete = true
@@ -577,16 +578,16 @@ package struct Proposer {
         }
         guard let round = queues[collection]?.round, round.chunks.reading.isEmpty else { return }
         guard round.chunks.isIncomplete, !round.chunks.isEvicted else {
-            return continueRound(on: collection, reading: outcome, &context, &replica)
+            return continueRound(on: collection, reading: outcome, context, replica)
         }
-        replica.releaseEverywhere(round.ballot, on: collection, &context)
+        replica.releaseEverywhere(round.ballot, on: collection, context)
         // Another writer may have replaced the chunk after the main record was read, so restart the
         // round. If the main record is then unchanged, the chunk is lost.
         guard queues[collection]?.versionWithMissingChunks == outcome.version else {
             queues[collection]?.versionWithMissingChunks = outcome.version
-            return requeueRound(collection, &context)
+            return requeueRound(collection, context)
         }
-        finishRound(collection, .failure(Failure.chunkLost(of: collection)), &context)
+        finishRound(collection, .failure(GrepvineFailure.chunkLost(of: collection)), context)
     }
 
     /// Starts phase 2 by writing the round's result. The new chunks of a chunked collection are
@@ -594,8 +595,9 @@ package struct Proposer {
     ///
     /// - Parameter old: The value before the round, used to find the chunks that are dropped.
     private mutating func write(
-        _ value: StoredValue?, replacing old: StoredValue?, on key: Key, under ballot: Version,
-        _ context: inout NodeContext
+        _ value: StoredValue?, replacing old: StoredValue?, on key: GrepvineKey,
+        under ballot: GrepvineVersion,
+        _ context: NodeContext
     ) {
         guard let queue = queues[key] else { return }
         let split = context.split(value, of: key, under: ballot)
@@ -624,8 +626,8 @@ package struct Proposer {
     }
 
     package mutating func handleChunkWrite(
-        _ ballot: Version, of chunk: Key, _ outcome: WriteCoordinator.Outcome,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ ballot: GrepvineVersion, of chunk: GrepvineKey, _ outcome: WriteCoordinator.Outcome,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let (collection, name) = InternalKey.parseChunk(chunk.bytes),
             queues[collection]?.round?.ballot == ballot
@@ -646,7 +648,7 @@ package struct Proposer {
             let record = round.chunks.mainRecord
         else { return }
         if let failure = round.chunks.failure {
-            return abortRound(of: queue, failure, &context, &replica)
+            return abortRound(of: queue, failure, context, replica)
         }
         context.write(
             record, for: .atomic(queue), isSingleRecord: true, replies: round.forwardedReplies,
@@ -658,8 +660,8 @@ package struct Proposer {
     /// Queues the commands that another node has forwarded, even if this node would itself choose
     /// another proposer. Returns false if the body is malformed.
     package mutating func handleForwardBatch(
-        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard body.count >= 8 else { return false }
         guard isNew(frame: body.word(at: 0), from: peer, context) else { return true }
@@ -670,14 +672,14 @@ package struct Proposer {
                 let item = ForwardBatchMessage.Item(from: &reader, after: previous)
             else { return false }
             previous = item.command
-            handleForward(item, ForwardedCommandID(node: peer, requestID: id), &context, &replica)
+            handleForward(item, ForwardedCommandID(node: peer, requestID: id), context, replica)
         }
         return true
     }
 
     /// Records a frame with forwarded commands. Returns false if it is a duplicate.
     private mutating func isNew(
-        frame requestID: UInt64, from peer: NodeID, _ context: borrowing NodeContext
+        frame requestID: UInt64, from peer: NodeID, _ context: NodeContext
     ) -> Bool {
         let now = context.now.instant
         if nextRotation <= now {
@@ -690,8 +692,8 @@ package struct Proposer {
     }
 
     private mutating func handleForward(
-        _ item: ForwardBatchMessage.Item, _ id: ForwardedCommandID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ item: ForwardBatchMessage.Item, _ id: ForwardedCommandID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         // A process that resumes after a pause has only the sender's time, which is accurate to the
         // clock skew, to tell that buffered commands are old.
@@ -713,20 +715,21 @@ package struct Proposer {
             let cause =
                 "the command was forwarded to a node that lacks the topology or the cluster time"
             return sendReply(
-                .peer(id), .failure(Failure(.unavailable, cause: cause, outcome: .notApplied)),
-                &context)
+                .peer(id),
+                .failure(GrepvineFailure(.unavailable, cause: cause, outcome: .notApplied)),
+                context)
         }
-        propose(queued, on: item.key, &context, &replica)
+        propose(queued, on: item.key, context, replica)
     }
 
     mutating func sendReply(
-        _ requester: QueuedCommand.Requester, _ response: Response, _ context: inout NodeContext
+        _ requester: QueuedCommand.Requester, _ response: Response, _ context: NodeContext
     ) {
         switch requester {
         case .client(let request): context.reply(response, to: request)
-        case .clients(let requests): reply(response, toEachOf: requests, &context)
-        case .peer(let id): reply(response, to: id.requestID, of: id.node, &context)
-        case .write(let client): client.finish(with: response, &context)
+        case .clients(let requests): reply(response, toEachOf: requests, context)
+        case .peer(let id): reply(response, to: id.requestID, of: id.node, context)
+        case .write(let client): client.finish(with: response, context)
         case .systemRecord(let request, let id):
             context.reply(request.response(from: response, context), to: id)
         case .lease(let id, let needsToken):
@@ -736,7 +739,7 @@ package struct Proposer {
             if needsToken, reply == .ok { reply = .status(version.description) }
             context.reply(.atomic(reply, .zero), to: id)
         case .transactionRecovery, .orphanCheck, .fence:
-            context.events.append(.commandFinished(requester, response))
+            context.emit(.commandFinished(requester, response))
         case .none: break
         }
     }
@@ -744,7 +747,7 @@ package struct Proposer {
     /// Distributes the replies of a pipelined batch to its requests. If the batch failed, every
     /// request receives the failure.
     private mutating func reply(
-        _ response: Response, toEachOf requests: [RequestID], _ context: inout NodeContext
+        _ response: Response, toEachOf requests: [RequestID], _ context: NodeContext
     ) {
         guard case .atomic(.array(let replies), let version) = response,
             replies.count == requests.count
@@ -759,20 +762,20 @@ package struct Proposer {
 
     /// Sends the response to a command that `node` has forwarded.
     private mutating func reply(
-        _ response: Response, to requestID: UInt64, of node: NodeID, _ context: inout NodeContext
+        _ response: Response, to requestID: UInt64, of node: NodeID, _ context: NodeContext
     ) {
         guard let span = context.spans.served(CallID(.forward, requestID), for: node) else {
-            return send(response, to: requestID, of: node, &context)
+            return send(response, to: requestID, of: node, context)
         }
         // The reply must be the first in its frame, even if the span is the current one.
         let outer = context.switchSpan(to: span)
-        send(response, to: requestID, of: node, &context)
+        send(response, to: requestID, of: node, context)
         _ = context.switchSpan(to: outer)
         if case .failure(let failure) = response { span.end(failure.code) } else { span.end() }
     }
 
     private mutating func send(
-        _ response: Response, to requestID: UInt64, of node: NodeID, _ context: inout NodeContext
+        _ response: Response, to requestID: UInt64, of node: NodeID, _ context: NodeContext
     ) {
         guard case .atomic(let reply, let version) = response,
             let peer = context.paxosBatchPeer(node)

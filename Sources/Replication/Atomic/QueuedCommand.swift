@@ -16,7 +16,7 @@ package struct QueuedCommand {
         case transactionRecovery(CommitRecord.ID)
         /// This node, which is checking whether a collection still references suspected orphan
         /// chunks.
-        case orphanCheck(Key)
+        case orphanCheck(GrepvineKey)
         /// A client's `Mutation`, which expects a write receipt.
         indirect case write(ClientWrite)
         /// A request for a system record, which expects an entry or a write receipt.
@@ -61,11 +61,11 @@ package struct QueuedCommand {
     var isRepeatable: Bool { !command.mayWrite || command.isNoOp }
 }
 
-extension Failure {
-    static let queueTimeout = Failure(
+extension GrepvineFailure {
+    static let queueTimeout = GrepvineFailure(
         .timedOut, "timed out waiting for earlier commands on the same key; nothing was written")
 
     /// The rejection of a command whose `maxBallot` has passed. Its node forwards it again.
-    static let lateCommand = Failure(
+    static let lateCommand = GrepvineFailure(
         .stale, cause: "the forwarded command ran too late", outcome: .notApplied)
 }

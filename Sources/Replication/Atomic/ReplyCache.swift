@@ -18,7 +18,7 @@ package struct ForwardedCommandID: Hashable {
 package struct ReplyCache {
     struct CachedReply {
         /// The version of the record that the reply was sent with.
-        let version: Version
+        let version: GrepvineVersion
         /// The encoded response; nil if it exceeded `maxReplySize` and was not replicated.
         let response: [UInt8]?
     }
@@ -57,7 +57,9 @@ package struct ReplyCache {
 
     // MARK: Storing
 
-    mutating func store(_ replies: UnsafeRawBufferPointer, of version: Version, now: Instant) {
+    mutating func store(
+        _ replies: UnsafeRawBufferPointer, of version: GrepvineVersion, now: Instant
+    ) {
         guard !replies.isEmpty else { return }
         if recent.bytes.count + replies.count > Self.maxLogSize || lastRotation + retention < now {
             rotate(now)

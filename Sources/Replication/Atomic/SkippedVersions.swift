@@ -6,7 +6,7 @@ import GrepvineDistCore
 struct SkippedVersions: Sendable {
     private struct Entry {
         let hash: KeyHash
-        let range: Range<Version>
+        let range: Range<GrepvineVersion>
         /// The latest timestamp of this range and of all that were added before it.
         let latest: HybridTimestamp
     }
@@ -18,7 +18,7 @@ struct SkippedVersions: Sendable {
     private var count = 0
     private var latest = HybridTimestamp(rawValue: 0)
 
-    mutating func insert(_ range: Range<Version>, of hash: KeyHash) {
+    mutating func insert(_ range: Range<GrepvineVersion>, of hash: KeyHash) {
         latest = max(latest, range.upperBound.clock)
         let entry = Entry(hash: hash, range: range, latest: latest)
         if count < Self.capacity {
@@ -30,7 +30,7 @@ struct SkippedVersions: Sendable {
     }
 
     /// Whether a round has skipped a version of the key, or one that is forgotten may have.
-    func mayContain(_ version: Version, of hash: KeyHash) -> Bool {
+    func mayContain(_ version: GrepvineVersion, of hash: KeyHash) -> Bool {
         for number in (count - entries.count..<count).reversed() {
             let entry = entries[number % Self.capacity]
             if entry.latest < version.clock { return false }

@@ -10,7 +10,7 @@ extension StoredValue {
 extension Record {
     /// Creates the record for a command's result, with the ballot as its version. A nil value gives
     /// a tombstone.
-    init(_ key: Key, _ value: StoredValue?, _ ballot: Version) {
+    init(_ key: GrepvineKey, _ value: StoredValue?, _ ballot: GrepvineVersion) {
         let contents = value?.recordContents
         self.init(
             key: key, version: ballot, kind: value == nil ? .tombstone : .value,

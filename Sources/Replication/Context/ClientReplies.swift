@@ -14,7 +14,7 @@ package struct ClientReplies: ~Copyable {
     /// give up only by closing its connection.
     package var sessionsWithoutDeadlines: Set<UInt64> = []
     /// The writes at LOCAL_QUORUM that run as Paxos rounds, and their keys (rule R4).
-    var unconfirmed: [RequestID: Key] = [:]
+    var unconfirmed: [RequestID: GrepvineKey] = [:]
     /// The blocking commands that are being run. Their results go to `BlockedClients`.
     package var attempts: Set<RequestID> = []
     var budget: MemoryBudget
@@ -47,8 +47,9 @@ package struct ClientReplies: ~Copyable {
     }
 
     /// Adds a fast-path reply without a value: a successful SET, or a read of a missing key.
-    mutating func add(fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: Version = .zero)
-    {
+    mutating func add(
+        fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: GrepvineVersion = .zero
+    ) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
         if id.origin == .ingest { return components.add(nil, to: id) }
         endReservation(of: id, replySize: 0)
@@ -72,7 +73,7 @@ package struct ClientReplies: ~Copyable {
 }
 
 extension NodeContext {
-    package mutating func reply(_ response: Response, to id: RequestID) {
+    package func reply(_ response: Response, to id: RequestID) {
         if !replies.unconfirmed.isEmpty,
             let key = replies.unconfirmed.removeValue(forKey: id.withoutTicket),
             response.version != .zero
@@ -80,23 +81,24 @@ extension NodeContext {
             return confirmInZone(key, response.version, for: .reply(response, id))
         }
         if !replies.attempts.isEmpty, replies.attempts.remove(id) != nil {
-            return events.append(.attemptFinished(id, response))
+            return emit(.attemptFinished(id, response))
         }
         replies.add(response, to: id, in: &effects)
     }
 
     /// Holds back the reply to a write until the key's local quorum has its version, because a
     /// Paxos round waits for any majority and a read at LOCAL_QUORUM asks only the zone.
-    package mutating func waitForZone(of key: Key, beforeReplyingTo id: RequestID) {
+    package func waitForZone(of key: GrepvineKey, beforeReplyingTo id: RequestID) {
         guard localQuorum(of: Partition(of: key), at: .localQuorum) != nil else { return }
         replies.unconfirmed[id.withoutTicket] = key
     }
 
     /// Reads a version at LOCAL_QUORUM, which repairs the owners of the zone that lack it.
-    mutating func confirmInZone(_ key: Key, _ version: Version, for waiter: PendingRead.ZoneWaiter)
-    {
+    func confirmInZone(
+        _ key: GrepvineKey, _ version: GrepvineVersion, for waiter: PendingRead.ZoneWaiter
+    ) {
         guard localQuorum(of: Partition(of: key), at: .localQuorum) != nil else {
-            return events.append(.readFinished(key, .zone(waiter), .absent))
+            return emit(.readFinished(key, .zone(waiter), .absent))
         }
         // The write has succeeded, so a zone that does not answer only delays its reply.
         let deadline = now.instant + timeouts.retry * 2

@@ -58,11 +58,11 @@ package enum ComponentEvent {
     /// Requests that a mutation be assigned a version and replicated as a plain write.
     indirect case mutate(Mutation, ClientWrite)
     /// Requests that an atomic command run on the proposer of its key.
-    indirect case execute(QueuedCommand, Key)
+    indirect case execute(QueuedCommand, GrepvineKey)
     /// An atomic command requested by another component has finished.
     indirect case commandFinished(QueuedCommand.Requester, Response)
     /// A read requested by another component has finished.
-    indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
+    indirect case readFinished(GrepvineKey, PendingRead.Purpose, ReadCoordinator.Outcome)
     /// A quorum has the version of the local copy with which the queue's round has started.
     case localCopyConfirmed(CommandQueue)
     /// A quorum has accepted the write of the queue's round on the fast path.
@@ -74,13 +74,13 @@ package enum ComponentEvent {
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key is about to get a new version without a change of its value.
-    indirect case rewritten(version: Version, original: Version)
+    indirect case rewritten(version: GrepvineVersion, original: GrepvineVersion)
     /// Requests one run of a blocking command as a transaction.
     indirect case attempt(Transaction, RequestID)
     /// One run of a blocking command has ended.
     indirect case attemptFinished(RequestID, Response)
     /// The transaction of a client with a cache is about to write these keys.
-    indirect case trackedWritesBegan([Key], session: UInt64)
+    indirect case trackedWritesBegan([GrepvineKey], session: UInt64)
     indirect case trackedTransactionFinished(TrackedTransaction)
     /// A transaction or script published a Pub/Sub message.
     case publish([UInt8], to: [UInt8])
@@ -95,15 +95,15 @@ package enum ComponentEvent {
 /// A read on behalf of an atomic command or a transaction. It is at QUORUM unless its purpose
 /// says otherwise.
 package struct QuorumReadRequest {
-    let key: Key
-    let ballot: Version?
+    let key: GrepvineKey
+    let ballot: GrepvineVersion?
     let purpose: PendingRead.Purpose
     /// A version that some owner is known to store; the read must return at least this version.
-    let atLeast: Version
+    let atLeast: GrepvineVersion
     let deadline: Instant
     /// The version of the local record, if the round of this queue has just read it. The read may
     /// then end with `localCopyConfirmed` instead of returning the record.
-    var localCopy: (version: Version, queue: CommandQueue)?
+    var localCopy: (version: GrepvineVersion, queue: CommandQueue)?
     /// Whether the proposer has had a conflict. A batched prepare cannot wait for its turn.
     var isRetry = false
 }
@@ -115,15 +115,15 @@ package final class AcceptRequest {
     let isSingleRecord: Bool
     let replies: [UInt8]
     let admission: WriteAdmission
-    let level: Consistency
+    let level: GrepvineConsistency
     let reservedOn: [NodeID]
-    let deltaBase: Key
+    let deltaBase: GrepvineKey
     let delta: ValueDelta?
 
     init(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool,
-        replies: [UInt8], admission: WriteAdmission, level: Consistency = .quorum,
-        reservedOn: [NodeID] = [], base: Key? = nil, delta: ValueDelta? = nil
+        replies: [UInt8], admission: WriteAdmission, level: GrepvineConsistency = .quorum,
+        reservedOn: [NodeID] = [], base: GrepvineKey? = nil, delta: ValueDelta? = nil
     ) {
         (self.record, self.purpose, self.isSingleRecord) = (record, purpose, isSingleRecord)
         (self.replies, self.admission, self.level) = (replies, admission, level)
@@ -133,22 +133,23 @@ package final class AcceptRequest {
 
 extension NodeContext {
     /// Starts an atomic command on behalf of this node.
-    package mutating func execute(
-        _ command: AtomicCommand, on key: Key, for requester: QueuedCommand.Requester = .none
+    package func execute(
+        _ command: AtomicCommand, on key: GrepvineKey,
+        for requester: QueuedCommand.Requester = .none
     ) {
         let queued = QueuedCommand(command, for: requester, until: operationDeadline)
-        events.append(.execute(queued, key))
+        emit(.execute(queued, key))
     }
 
     /// Starts a quorum read for an atomic command or transaction.
     ///
     /// - Parameter ballot: Makes the read Paxos phase 1: the owners promise to reject older writes
     ///   (rule C2).
-    mutating func read(
-        _ key: Key, under ballot: Version?, for purpose: PendingRead.Purpose,
-        atLeast: Version = .zero, isRetry: Bool = false, until deadline: Instant
+    func read(
+        _ key: GrepvineKey, under ballot: GrepvineVersion?, for purpose: PendingRead.Purpose,
+        atLeast: GrepvineVersion = .zero, isRetry: Bool = false, until deadline: Instant
     ) {
-        events.append(
+        emit(
             .read(
                 QuorumReadRequest(
                     key: key, ballot: ballot, purpose: purpose, atLeast: atLeast,
@@ -167,13 +168,13 @@ extension NodeContext {
     ///   - reservedOn: The nodes on which a transaction has reserved the memory for the record.
     ///   - base: The key of the record that this one was derived from, if not its own key.
     ///   - delta: The difference from that record, if the caller has it.
-    mutating func write(
+    func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
         replies: [UInt8] = [], admission: WriteAdmission = .ordinary,
-        level: Consistency = .quorum, reservedOn: [NodeID] = [], base: Key? = nil,
+        level: GrepvineConsistency = .quorum, reservedOn: [NodeID] = [], base: GrepvineKey? = nil,
         delta: ValueDelta? = nil
     ) {
-        events.append(
+        emit(
             .accept(
                 AcceptRequest(
                     record, for: purpose, isSingleRecord: isSingleRecord, replies: replies,

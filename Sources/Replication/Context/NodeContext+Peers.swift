@@ -39,7 +39,7 @@ extension NodeContext {
 
     /// Sends a message to a peer or to this node. A message to this node is delivered after the
     /// sending component returns. Returns false if the message definitely will not be sent.
-    package mutating func send<Message: DecodablePeerMessage>(
+    package func send<Message: DecodablePeerMessage>(
         _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil
     ) -> Bool {
         guard node == id else {
@@ -47,14 +47,14 @@ extension NodeContext {
                 Message.kind, request, message.encoded(), to: node, deadline: deadline)
         }
         let header = header(of: Message.kind, request: request)
-        events.append(
+        emit(
             .message(message, MessageEnvelope(header: header, sender: id, deadline: deadline)))
         return true
     }
 
     /// Appends an encoded message to the peer's outbox. Returns false if it definitely will not be
     /// sent.
-    package mutating func send(
+    package func send(
         _ kind: PeerMessageKind, _ request: UInt64, _ body: [UInt8], to peer: NodeID,
         deadline: Instant? = nil
     ) -> Bool {
@@ -95,7 +95,7 @@ extension NodeContext {
 
     /// Records the latency of a reply. Only requests that were not retransmitted give a valid
     /// sample.
-    mutating func recordReply(from owner: NodeID, after time: Duration) {
+    func recordReply(from owner: NodeID, after time: Duration) {
         guard let index = peers.position(of: owner) else { return }
         peers.all[index].health.recordReply(after: time)
         peers.all[index].roundTrips.record(time)
@@ -103,13 +103,13 @@ extension NodeContext {
 
     /// Records that a request to the owner timed out. Repeated timeouts open its circuit breaker
     /// and alert the failure detector.
-    package mutating func recordTimeout(of owner: NodeID) {
+    package func recordTimeout(of owner: NodeID) {
         guard let index = peers.position(of: owner), peers.all[index].isConnected,
             peers.all[index].health.recordTimeout(at: now.instant)
         else { return }
         metrics.slowPeers += 1
         warn(of: PeerWarningKey(peer: owner, name: "peer-slow"))
-        events.append(.peerUnresponsive(owner))
+        emit(.peerUnresponsive(owner))
     }
 
     /// Whether several consecutive requests to the peer have timed out, so its next reply is not
@@ -153,7 +153,7 @@ extension NodeContext {
     }
 
     /// Counts and logs an invalid frame. The caller closes the connection.
-    package mutating func record(invalidFrame reason: String, from address: String) {
+    package func record(invalidFrame reason: String, from address: String) {
         metrics.invalidFrames += 1
         log(.warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])
     }
@@ -176,19 +176,19 @@ extension NodeContext {
     }
 
     /// The owners that count for a request at this level; nil if all of them do.
-    func localQuorum(of partition: Partition, at level: Consistency) -> LocalQuorum? {
+    func localQuorum(of partition: Partition, at level: GrepvineConsistency) -> LocalQuorum? {
         level == .localQuorum ? topology?.localQuorum(of: partition, in: zone) : nil
     }
 
     /// The number of replies that a request coordinated by this node needs.
-    package func repliesNeeded(at level: Consistency, for partition: Partition) -> Int {
+    package func repliesNeeded(at level: GrepvineConsistency, for partition: Partition) -> Int {
         localQuorum(of: partition, at: level)?.size
             ?? topology?.repliesNeeded(at: level, for: partition) ?? 1
     }
 
     /// Whether this node reaches enough of the partition's owners for a request at this level.
     /// A recovering peer counts only at ONE.
-    package func canServe(_ partition: Partition, at level: Consistency) -> Bool {
+    package func canServe(_ partition: Partition, at level: GrepvineConsistency) -> Bool {
         let owners = localQuorum(of: partition, at: level)?.owners
         let reachable = (owners ?? topology?.owners(of: partition) ?? []).count { owner in
             guard let peer = peers.position(of: owner) else { return owner == id }
@@ -229,7 +229,7 @@ extension NodeContext {
     /// Advances the clock for a proposer that keeps losing. A prepare waits only for lower ballots,
     /// so a node that is nearer or has a faster clock could otherwise starve it. The lead stays
     /// within the tolerated clock skew.
-    mutating func takeLead(afterConflicts conflicts: Int) {
+    func takeLead(afterConflicts conflicts: Int) {
         guard conflicts >= 2 else { return }
         let limit = Duration.milliseconds(50 * min(max(1, conflicts - 3), 4)) + quorumRoundTrip
         let lead = Backoff(from: quorumRoundTrip, to: limit).delay(doublings: 2 * conflicts - 2)
@@ -239,7 +239,7 @@ extension NodeContext {
     /// Chooses the proposer for a partition: the first reachable owner that has no flaw, as far as
     /// this node knows. Falls back to a distant owner, then to a recovering and to a slow one.
     func proposer(
-        of partition: Partition, _ replica: borrowing LocalReplica
+        of partition: Partition, _ replica: LocalReplica
     ) -> NodeID? {
         var best: (id: NodeID, penalty: Int)?
         for owner in topology?.establishedOwners(of: partition) ?? []
@@ -254,7 +254,7 @@ extension NodeContext {
     /// Returns the result of `proposer(of:)` without allocating, if that is the first reachable
     /// owner and a quorum is reachable.
     func healthyFirstOwner(
-        of partition: Partition, _ replica: borrowing LocalReplica
+        of partition: Partition, _ replica: LocalReplica
     ) -> NodeID? {
         let owners = routes.ownerCount(of: partition)
         let local = isOwner(of: partition) ? owners - 1 : -1
@@ -266,14 +266,16 @@ extension NodeContext {
             reachable += 1
             if owner.preference < first.preference { first = (owner.preference, owner.peer) }
         }
-        guard owners > 0, reachable >= Consistency.quorum.required(of: owners) else { return nil }
+        guard owners > 0, reachable >= GrepvineConsistency.quorum.required(of: owners) else {
+            return nil
+        }
         let node = first.peer < 0 ? id : peers.all[first.peer].id
         return flaws(ofProposer: node, partition, replica) == 0 ? node : nil
     }
 
     /// The owner that is best placed to evaluate a read: this node, or one in its zone. Nil if
     /// neither can.
-    func nearestOwner(of partition: Partition, _ replica: borrowing LocalReplica) -> NodeID? {
+    func nearestOwner(of partition: Partition, _ replica: LocalReplica) -> NodeID? {
         if isEstablishedOwner(of: partition), replica.partitions.countsForQuorum(partition) {
             return id
         }
@@ -287,7 +289,7 @@ extension NodeContext {
     /// recovering, plus 4 if its requests time out.
     private func flaws(
         ofProposer owner: NodeID, _ partition: Partition,
-        _ replica: borrowing LocalReplica
+        _ replica: LocalReplica
     ) -> Int {
         guard owner != id else {
             return (distance.isDistant ? 1 : 0)

@@ -8,7 +8,7 @@ import GrepvineStorage
 ///
 /// A component gets the context with every call, and the `LocalReplica` if it needs the node's
 /// data. It notifies other components through `events`.
-package struct NodeContext: ~Copyable {
+package final class NodeContext {
     // Identity.
     /// The configuration in effect, in which the cluster settings have replaced `flags`.
     package var configuration: NodeConfiguration
@@ -83,10 +83,6 @@ package struct NodeContext: ~Copyable {
     package let scriptEngine: (any ScriptEngine)?
 
     private var lastID: UInt64
-    /// Always nil. An existential property makes the struct address-only (never held in registers).
-    /// Without it, the compiler's move checker takes minutes on this large type
-    /// (swiftlang/swift#92103).
-    private let forceAddressOnly: (any Sendable)? = nil
 
     /// - Parameter firstID: A random start for request IDs, so that a reply meant for a previous
     ///   boot matches no request.
@@ -117,26 +113,32 @@ package struct NodeContext: ~Copyable {
 
     /// Counts a client's request for a key.
     @inline(__always)
-    mutating func countRequest(for key: UnsafeRawBufferPointer) {
+    func countRequest(for key: UnsafeRawBufferPointer) {
         metrics.requests += 1
         hotKeys.record(key)
     }
 
+    /// Notifies the other components, once the current call has returned to the node.
+    package func emit(_ event: ComponentEvent) { events.append(event) }
+
+    /// Asks the runtime to perform an effect.
+    package func perform(_ effect: NodeEffect) { effects.append(effect) }
+
     /// Schedules a timer to fire after `delay`.
-    package mutating func schedule(_ event: TimerEvent, after delay: Duration) {
+    package func schedule(_ event: TimerEvent, after delay: Duration) {
         timers.add(event, after: delay, now: now.instant)
     }
 
     /// The cutoff for discarding expired values: a value that expires before this time has expired
     /// on every node, allowing for clock skew. Zero until this node knows the cluster time.
-    func safeExpiryCutoff() -> WallTime {
-        time.isKnown || isSoleOwner ? now.safeExpiryCutoff : WallTime(milliseconds: 0)
+    func safeExpiryCutoff() -> GrepvineTime {
+        time.isKnown || isSoleOwner ? now.safeExpiryCutoff : GrepvineTime(milliseconds: 0)
     }
 
     package var timeouts: NodeTimeouts { configuration.timeouts }
 
     /// Rebuilds `routes`. Must be called whenever the topology or the peer table changes.
-    mutating func rebuildRoutes() {
+    func rebuildRoutes() {
         routes = topology.map { PartitionOwnerLookup($0, own: id, peers) } ?? PartitionOwnerLookup()
         (epoch, minOwnerCount) = (topology?.epoch ?? 0, topology?.ownersPerPartition ?? 0)
     }
@@ -144,23 +146,21 @@ package struct NodeContext: ~Copyable {
     /// Whether the partition has a single owner, whose reply satisfies every consistency level.
     func isUnreplicated(_ partition: Partition) -> Bool { routes.ownerCount(of: partition) == 1 }
 
-    private var lastCommand = (wall: WallTime(milliseconds: 0), microseconds: Int64(0))
+    private var lastCommand = (wall: GrepvineTime(milliseconds: 0), microseconds: Int64(0))
 
     /// Returns a synthetic microsecond count, up to 999, that orders commands within one
     /// millisecond.
-    mutating func nextMicroseconds() -> Int64 {
+    func nextMicroseconds() -> Int64 {
         let next = now.wall == lastCommand.wall ? min(999, lastCommand.microseconds + 1) : 0
         lastCommand = (now.wall, next)
         return next
     }
 
     package var operationDeadline: Instant {
-        mutating get {
-            if cachedDeadline.of != now.instant {
-                cachedDeadline = (now.instant, now.instant + timeouts.operation)
-            }
-            return cachedDeadline.end
+        if cachedDeadline.of != now.instant {
+            cachedDeadline = (now.instant, now.instant + timeouts.operation)
         }
+        return cachedDeadline.end
     }
 
     package var limits: NodeLimits { configuration.limits }
@@ -174,12 +174,12 @@ package struct NodeContext: ~Copyable {
     }
 
     /// Tells anti-entropy that the owner may be missing writes in the partition.
-    mutating func markDirty(_ partition: Partition, at owner: NodeID) {
-        events.append(.partitionDirty(partition, at: owner))
+    func markDirty(_ partition: Partition, at owner: NodeID) {
+        emit(.partitionDirty(partition, at: owner))
     }
 
     /// Tells anti-entropy that any owner of the partition may be missing writes.
-    mutating func markDirty(_ partition: Partition) {
+    func markDirty(_ partition: Partition) {
         for owner in topology?.owners(of: partition) ?? [] { markDirty(partition, at: owner) }
     }
 
@@ -189,41 +189,41 @@ package struct NodeContext: ~Copyable {
 
     /// Asks the runtime to persist the node ID, boot epoch, topology and votes before it sends
     /// anything.
-    package mutating func persist() {
+    package func persist() {
         var state = PersistedNodeState(id: id, bootEpoch: bootEpoch, topology: topology)
         state.votes = votes
         state.isTopologyVerified = topologyVerifiedAt != nil
-        effects.append(.persist(state))
+        perform(.persist(state))
     }
 
     /// Returns a new ID for a request, grep stream or search.
-    package mutating func nextID() -> UInt64 {
+    package func nextID() -> UInt64 {
         lastID += 1
         return lastID
     }
 
-    package mutating func log(
+    package func log(
         _ level: LogEvent.Level, _ name: String, _ fields: KeyValuePairs<String, LogValue> = [:]
     ) {
-        effects.append(.log(LogEvent(level, name, fields).traced(by: currentSpan)))
+        perform(.log(LogEvent(level, name, fields).traced(by: currentSpan)))
     }
 
     /// Logs a warning, rate-limited by event name because clients can trigger it at will.
-    package mutating func warn(_ name: String, _ fields: KeyValuePairs<String, LogValue>) {
+    package func warn(_ name: String, _ fields: KeyValuePairs<String, LogValue>) {
         guard warnings.admit(name, now: now.instant) != nil else { return }
         log(.warning, name, fields)
     }
 
     /// Logs a rate-limited warning about a peer, with the number of occurrences suppressed since
     /// the last one.
-    mutating func warn(of warning: PeerWarningKey, _ reason: String? = nil) {
+    func warn(of warning: PeerWarningKey, _ reason: String? = nil) {
         guard let suppressed = peerWarnings.admit(warning, now: now.instant) else { return }
         var event = LogEvent(.warning, warning.name, ["peer": .text(name(of: warning.peer))])
         if let reason { event.fields.append(.init(name: "reason", value: .text(reason))) }
         if suppressed > 0 {
             event.fields.append(.init(name: "suppressed", value: .count(suppressed)))
         }
-        effects.append(.log(event))
+        perform(.log(event))
     }
 }
 
@@ -231,22 +231,22 @@ extension MonotonicAndWallTime {
     /// The wall time minus one second. An expiry before this time has passed on every clock that is
     /// accurate to half a second. Reads treat a value as missing as soon as it expires, but it is
     /// discarded only after this margin.
-    var safeExpiryCutoff: WallTime { wall + .seconds(-1) }
+    var safeExpiryCutoff: GrepvineTime { wall + .seconds(-1) }
 }
 
 /// Replies to clients, and failures that several components return.
 extension NodeContext {
     /// Returns the entry that a client's read has found, and counts a hit or a miss.
-    package mutating func entry(
-        from outcome: ReadCoordinator.Outcome, of key: Key, mayBeStale: Bool,
-        _ replica: borrowing LocalReplica
-    ) -> Entry? {
+    package func entry(
+        from outcome: ReadCoordinator.Outcome, of key: GrepvineKey, mayBeStale: Bool,
+        _ replica: LocalReplica
+    ) -> GrepvineEntry? {
         guard case .value(let record) = outcome else {
-            replica.countMiss(replica.store.hash(of: key), &self)
+            replica.countMiss(replica.store.hash(of: key), self)
             return nil
         }
         metrics.reads.hits += 1
-        return Entry(
+        return GrepvineEntry(
             value: record.value, contentType: record.contentType, version: record.version,
             expiry: record.expiry, mayBeStale: mayBeStale)
     }
@@ -255,23 +255,23 @@ extension NodeContext {
     package var isDrained: Bool { effects.isEmpty && replies.fastPath.isEmpty }
 
     /// Returns the failure for a key that clients may not use, or nil if the key is valid.
-    package func failure(ofKey key: [UInt8]) -> Failure? {
-        Key.validationError(key).map { Failure(.badRequest, $0) }
+    package func failure(ofKey key: [UInt8]) -> GrepvineFailure? {
+        GrepvineKey.validationError(key).map { GrepvineFailure(.badRequest, $0) }
     }
 
-    package func sizeFailure(ofValue count: Int) -> Failure? {
+    package func sizeFailure(ofValue count: Int) -> GrepvineFailure? {
         count > configuration.limits.maxValueSize ? valueTooLarge(count) : nil
     }
 
-    package func valueTooLarge(_ count: Int) -> Failure {
-        Failure(
+    package func valueTooLarge(_ count: Int) -> GrepvineFailure {
+        GrepvineFailure(
             .tooLarge,
             "value is \(count) bytes, the limit is \(configuration.limits.maxValueSize)"
                 + " (max-value-size); nothing was written")
     }
 
     /// Returns the failure that clients see, with the members' names and the remedy for overload.
-    package func failure(for quorum: QuorumFailure) -> Failure {
+    package func failure(for quorum: QuorumFailure) -> GrepvineFailure {
         let remedy = quorum.outOfSpace.first.map { spaceRemedy(for: $0) }
         return quorum.failure(remedy: remedy ?? (quorum.code == .overloaded ? "retry later" : nil))
         {
@@ -279,9 +279,10 @@ extension NodeContext {
         }
     }
 
-    func outOfSpace(on member: NodeID) -> Failure {
+    func outOfSpace(on member: NodeID) -> GrepvineFailure {
         let cause = "node \(name(of: member)) reached its memory or disk limit (--max-memory); "
-        return Failure(.overloaded, cause: cause + spaceRemedy(for: member), outcome: .notApplied)
+        return GrepvineFailure(
+            .overloaded, cause: cause + spaceRemedy(for: member), outcome: .notApplied)
     }
 
     package static let diskRemedy = "free disk space or delete keys"
@@ -311,7 +312,7 @@ extension NodeContext {
         }
     }
 
-    func tooManyPending(_ owners: [NodeID], _ level: Consistency) -> QuorumFailure {
+    func tooManyPending(_ owners: [NodeID], _ level: GrepvineConsistency) -> QuorumFailure {
         QuorumFailure(
             code: .overloaded, level: level, reached: 0,
             needed: level.repliesNeeded(of: owners.count),
@@ -321,7 +322,7 @@ extension NodeContext {
     /// Returns true if this node may assign timestamps; otherwise fails the request. Peers could
     /// reject timestamps from a clock that is unconfirmed or skewed, so such a node leaves writes
     /// to the other members.
-    package mutating func requireClusterTime(_ id: RequestID) -> Bool {
+    package func requireClusterTime(_ id: RequestID) -> Bool {
         if isSoleOwner { return true }
         if !time.isKnown {
             reply(.failure(Self.timeUnknown), to: id)
@@ -333,16 +334,16 @@ extension NodeContext {
         return false
     }
 
-    private var clockSkewFailure: Failure {
+    private var clockSkewFailure: GrepvineFailure {
         let error = time.skew
-        return Failure(
+        return GrepvineFailure(
             .clockSkew,
             "this node's wall clock is \(Int(error.magnitude / .milliseconds(1))) ms"
                 + " \(error > .zero ? "ahead of" : "behind") the cluster time (correct it or"
                 + " use another node); nothing was written")
     }
 
-    static let timeUnknown = Failure(
+    static let timeUnknown = GrepvineFailure(
         .notReady,
         "this node has just started and has not yet learned the cluster time; nothing was written")
 }
@@ -350,7 +351,7 @@ extension NodeContext {
 /// Checks that a write passes before it starts.
 extension NodeContext {
     /// Whether a mutation runs as a Paxos round rather than as a plain write (rule W7).
-    package func needsRound(_ mutation: Mutation, on key: Key) -> Bool {
+    package func needsRound(_ mutation: Mutation, on key: GrepvineKey) -> Bool {
         guard mutation.isBlind else { return true }
         let partition = Partition(of: key)
         guard !isSoleOwner, mutation.level != .one,
@@ -362,13 +363,13 @@ extension NodeContext {
     }
 
     /// The failure of a request at QUORUM or ALL, if too few of the owners are reachable.
-    func unavailability(of partition: Partition, at level: Consistency) -> QuorumFailure? {
+    func unavailability(of partition: Partition, at level: GrepvineConsistency) -> QuorumFailure? {
         QuorumFailure.ifUnavailable(
             owners: topology?.owners(of: partition) ?? [], rule: quorumRule(of: partition),
             level: level, isLive: { isReachable($0) })
     }
 
-    package mutating func validate(_ value: [UInt8], _ type: ContentType, _ id: RequestID) -> Bool {
+    package func validate(_ value: [UInt8], _ type: GrepvineContentType, _ id: RequestID) -> Bool {
         let failure =
             type.isInternal ? Self.reserved(type) : sizeFailure(ofValue: value.count)
         guard let failure else { return true }
@@ -379,8 +380,8 @@ extension NodeContext {
     /// Validates the version of a client's retry, and replies with a failure if it is invalid. The
     /// version must not be too far ahead of this node's clock, and the retry must not preserve the
     /// expiry.
-    package mutating func validate(
-        _ retrying: Version?, keepingExpiry: Bool, _ id: RequestID
+    package func validate(
+        _ retrying: GrepvineVersion?, keepingExpiry: Bool, _ id: RequestID
     ) -> Bool {
         guard let retrying else { return true }
         if keepingExpiry {
@@ -395,16 +396,17 @@ extension NodeContext {
     /// The failure for a retry under an earlier version that asks to keep the key's expiry. That
     /// expiry may have changed since the first attempt, and one version must always identify the
     /// same record (rule V2).
-    private static let retryKeepsExpiry = Failure(
+    private static let retryKeepsExpiry = GrepvineFailure(
         .badRequest,
         "a retry under the same version cannot preserve the expiry: send a new write instead")
 
-    private static func reserved(_ type: ContentType) -> Failure {
-        Failure(.badRequest, "content type \(type.rawValue) is reserved; nothing was written")
+    private static func reserved(_ type: GrepvineContentType) -> GrepvineFailure {
+        GrepvineFailure(
+            .badRequest, "content type \(type.rawValue) is reserved; nothing was written")
     }
 
-    private static func versionAhead(_ version: Version) -> Failure {
-        Failure(
+    private static func versionAhead(_ version: GrepvineVersion) -> GrepvineFailure {
+        GrepvineFailure(
             .badRequest,
             "version \(version) is more than \(VersionClock.tolerance) ahead of this node's clock; "
                 + "nothing was written")
@@ -446,7 +448,7 @@ extension NodeContext {
 
     /// Raises the size of a holder to `bytes` and returns true, or makes the holder wait and
     /// returns false. When a waiting holder has got its memory, the node runs `continuation`.
-    package mutating func reserve(
+    package func reserve(
         _ bytes: Int, for holder: MemoryHolder,
         then continuation: @autoclosure () -> MemoryBudget.Continuation
     ) -> Bool {
@@ -456,7 +458,7 @@ extension NodeContext {
     }
 
     /// Reserves memory for a reply and returns true, or queues the request and returns false.
-    package mutating func admit(
+    package func admit(
         _ work: MemoryBudget.Continuation, _ estimate: ReplyEstimate, _ id: RequestID
     ) -> Bool {
         guard estimate.bytes >= budget.minLargeSize else { return true }
@@ -477,9 +479,10 @@ extension NodeContext {
 
     /// Releases the memory of a closed connection. Its waiting requests fail, which releases the
     /// requests behind them.
-    package mutating func releaseMemory(of session: UInt64) {
+    package func releaseMemory(of session: UInt64) {
         guard !configuration.plantedBugs.contains(.unreleasedClientMemory) else { return }
-        let failure = Failure(.unavailable, "the connection was closed; nothing was executed")
+        let failure = GrepvineFailure(
+            .unavailable, "the connection was closed; nothing was executed")
         for waiter in budget.releaseAll(of: session) {
             switch waiter.continuation {
             case .request(_, let id, _, _), .transaction(_, let id):
@@ -496,7 +499,7 @@ extension NodeContext {
         replies.pendingBytes(hasEffects: !effects.isEmpty) < budget.limit / 8
     }
 
-    mutating func wait(
+    func wait(
         for bytes: Int, _ holder: MemoryHolder, then continuation: MemoryBudget.Continuation
     ) {
         budget.enqueue(
@@ -509,8 +512,8 @@ extension NodeContext {
 extension NodeContext {
     /// Copies the values of a topology that was just adopted to the configuration, and logs the
     /// flags that they override.
-    package mutating func applySettings(
-        of new: Topology, after old: Topology?, _ replica: inout LocalReplica
+    package func applySettings(
+        of new: Topology, after old: Topology?, _ replica: LocalReplica
     ) {
         guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
         prefixRules = PrefixRules(new.settings)

@@ -10,9 +10,9 @@ package enum NodeEvent {
     /// A frame from a peer, with its header decoded and its body still encoded.
     case frame(FrameHeader, body: UnsafeRawBufferPointer, from: NodeID)
     /// A gossip datagram that the runtime did not try to decrypt.
-    case datagram([UInt8], from: Address)
-    case decrypted(DecryptedDatagram, from: Address)
-    case decryptionFailed(DecryptionFailure, from: Address)
+    case datagram([UInt8], from: GrepvineAddress)
+    case decrypted(DecryptedDatagram, from: GrepvineAddress)
+    case decryptionFailed(DecryptionFailure, from: GrepvineAddress)
     case keyring(KeyVaultResult)
     /// The connection to a peer is established (`linkUp`), or has broken or failed to connect
     /// (`linkDown`).
@@ -34,7 +34,7 @@ package enum NodeEvent {
     case sessionClosed(UInt64)
     /// The result of `NodeEffect.resolve`: the addresses of a host name, empty if the lookup
     /// failed.
-    case resolved(Address, [Address])
+    case resolved(GrepvineAddress, [GrepvineAddress])
     /// The result of `NodeEffect.diagnoseSeeds`.
     case seedsDiagnosed([SeedDiagnosis])
     /// Reports whether the runtime can accept and serve connections (rule S4).
@@ -81,7 +81,7 @@ package enum NodeEffect {
     indirect case disconnect(ClientFilter, RequestID)
     /// Sends a gossip datagram. If it is laid out for encryption, the runtime first encrypts it
     /// with the keyring's primary key.
-    case datagram([UInt8], to: Address)
+    case datagram([UInt8], to: GrepvineAddress)
     indirect case keyring(KeyVaultRequest)
     /// Maintains connections to exactly these peers.
     case peers([PeerEndpoint])
@@ -110,9 +110,9 @@ package enum NodeEffect {
     indirect case persist(PersistedNodeState)
     indirect case log(LogEvent)
     /// Resolves a host name, off the node's thread.
-    case resolve(Address)
+    case resolve(GrepvineAddress)
     /// Checks why these seeds do not respond, off the node's thread.
-    case diagnoseSeeds([Address])
+    case diagnoseSeeds([GrepvineAddress])
     /// Applies a client's fault-injection request to peer traffic and replies to the client.
     indirect case chaos(ChaosRequest, RequestID)
     /// Hashes passwords, off the node's thread.
@@ -129,9 +129,11 @@ package enum NodeEffect {
     case halt(String)
     /// Shuts the node down gracefully, because it has left the cluster.
     case shutDown
-    /// Closes all connections and calls `Node.rejoin(through:)`, because this disposable node was
+    /// Closes all connections and calls `Node.rejoining(through:)`, because this disposable node was
     /// removed or has met a larger cluster.
-    case rejoin(through: [Address])
+    case rejoin(through: [GrepvineAddress])
+    /// Calls `Node.restarting(as:)`, because this new node takes the place of a dead member.
+    case restart(as: PersistedNodeState)
 }
 
 /// Selects client connections for CLIENT LIST and CLIENT KILL.
@@ -151,15 +153,15 @@ package struct ClientFilter: Hashable, Sendable {
 /// The ID and address of a peer that the runtime must stay connected to.
 package struct PeerEndpoint: Hashable, Sendable {
     package let id: NodeID
-    package let address: Address
+    package let address: GrepvineAddress
 }
 
 /// A human-readable explanation of why a seed does not respond.
 package struct SeedDiagnosis: Hashable, Sendable {
-    package let seed: Address
+    package let seed: GrepvineAddress
     package let text: String
 
-    package init(seed: Address, text: String) {
+    package init(seed: GrepvineAddress, text: String) {
         self.seed = seed
         self.text = text
     }
@@ -187,14 +189,14 @@ package struct PersistedNodeState: Hashable, Sendable {
 package struct KeyspaceQueryResult: Hashable, Sendable {
     /// The number of keys. For statistics, the number of partitions that may have missed writes.
     package var count: UInt64 = 0
-    package var keys: [Key] = []
+    package var keys: [GrepvineKey] = []
     /// Where the next page starts; 0 after the last page. Between nodes it is a key hash in the
     /// sender's store, and in replies to clients a `ScanCursor`.
     package var cursor: UInt64 = 0
-    package var totals: [ContentType: PrefixStatistics.Totals] = [:]
+    package var totals: [GrepvineContentType: PrefixStatistics.Totals] = [:]
     package var ranking = KeyRanking()
 
-    package init(count: UInt64 = 0, keys: [Key] = [], cursor: UInt64 = 0) {
+    package init(count: UInt64 = 0, keys: [GrepvineKey] = [], cursor: UInt64 = 0) {
         (self.count, self.keys, self.cursor) = (count, keys, cursor)
     }
 
@@ -218,7 +220,7 @@ package struct PublishedMessage: Hashable, Sendable {
 package enum CacheInvalidation: Hashable, Sendable {
     /// Stored keys, with their database prefixes. They are redirected if another connection has
     /// read them.
-    case keys([Key], isRedirected: Bool)
+    case keys([GrepvineKey], isRedirected: Bool)
     case allKeys
     /// The connection to which the client's invalidations are redirected has closed.
     case redirectBroken(UInt64)

@@ -28,12 +28,12 @@ extension NodeContext {
     package var hasManyEffects: Bool { effects.count > 50_000 }
 
     /// Delivers an event in a later `TimeSlice`.
-    package mutating func postpone(_ event: ComponentEvent) {
+    package func postpone(_ event: ComponentEvent) {
         slice.deferred.append((event, currentSpan))
     }
 
     /// Returns the oldest postponed event with its span, unless the slice is over.
-    package mutating func takePostponed() -> (event: ComponentEvent, span: OpenSpan?)? {
+    package func takePostponed() -> (event: ComponentEvent, span: OpenSpan?)? {
         guard let (event, span) = slice.deferred.first, !slice.isOver, !hasManyEffects else {
             return nil
         }

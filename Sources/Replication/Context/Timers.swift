@@ -43,7 +43,7 @@ package enum TimerEvent {
     /// ended by now.
     case writeRetry(UInt64)
     /// Retries the atomic commands on a key after they were preempted.
-    case atomicCommandRetry(Key)
+    case atomicCommandRetry(GrepvineKey)
     /// Restarts a transaction.
     case transactionRetry(UInt64)
     /// The next step of `IntentReleases`.

@@ -5,12 +5,12 @@ import GrepvineStorage
 /// A client's set, delete or change of expiry, from its first attempt to its response.
 package struct ClientWrite {
     package let request: RequestID
-    package let key: Key
-    package let level: Consistency
+    package let key: GrepvineKey
+    package let level: GrepvineConsistency
     package let deadline: Instant
     /// The version of an earlier attempt that may have been applied, if the client retries one
     /// (rule W4).
-    package let version: Version?
+    package let version: GrepvineVersion?
     /// Whether the key had a value, for a delete that is a plain write.
     var existed = true
     private var lostAttempts = 0
@@ -18,7 +18,8 @@ package struct ClientWrite {
     private var mayHaveStored: Bool
 
     package init(
-        _ request: RequestID, _ key: Key, _ level: Consistency, retrying version: Version? = nil,
+        _ request: RequestID, _ key: GrepvineKey, _ level: GrepvineConsistency,
+        retrying version: GrepvineVersion? = nil,
         until deadline: Instant
     ) {
         (self.request, self.key, self.level) = (request, key, level)
@@ -27,12 +28,12 @@ package struct ClientWrite {
 
     /// Handles the outcome of a plain write.
     func finish(
-        _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ context: inout NodeContext
+        _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ context: NodeContext
     ) {
         if case .conflict(let newer, let isDefinite) = outcome, isDefinite || level == .one,
             version == nil, context.clock.observe(newer.clock, at: context.now.wall)
         {
-            return repeatLost(write, to: newer, &context)
+            return repeatLost(write, to: newer, context)
         }
         context.metrics.count(write: outcome)
         context.reply(response(to: outcome, of: write.coordinator, context), to: request)
@@ -40,13 +41,15 @@ package struct ClientWrite {
 
     /// Repeats a plain write that has lost (rule W2). It could lose forever, so it ends up in a
     /// round. That is not the first choice, because a round makes further plain writes lose.
-    private func repeatLost(_ write: PendingWrite, to newer: Version, _ context: inout NodeContext)
-    {
+    private func repeatLost(
+        _ write: PendingWrite, to newer: GrepvineVersion, _ context: NodeContext
+    ) {
         context.metrics.timestampRetries += 1
         let record = write.record.withUnsafeBytes { RecordView(start: $0.baseAddress!).record }
         let mutation = Mutation(
             record.kind == .tombstone ? .delete : .set(record.value, record.contentType),
-            write.ttl.map(Expiration.after) ?? record.expiry.map(Expiration.at) ?? .never,
+            write.ttl.map(GrepvineExpiration.after) ?? record.expiry.map(GrepvineExpiration.at)
+                ?? .never,
             level: level)
         var next = self
         next.lostAttempts += 1
@@ -55,34 +58,36 @@ package struct ClientWrite {
             lostAttempts < (newer.isReadModifyWrite ? 1 : 3)
             && !context.needsRound(mutation, on: key)
             || context.unavailability(of: write.partition, at: .quorum) != nil
-        context.events.append(
+        context.emit(
             staysPlain ? .mutate(mutation, next) : .execute(QueuedCommand(mutation, for: next), key)
         )
     }
 
     private func response(
         to outcome: WriteCoordinator.Outcome, of write: WriteCoordinator,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> Response {
-        var failure: Failure
+        var failure: GrepvineFailure
         switch outcome {
         case .written(let version, let acks):
             return .written(
-                WriteReceipt(
+                GrepvineWriteReceipt(
                     version: version, acks: acks, owners: write.owners.count, existed: existed))
         // The replicas' histories also cover the attempt that the client is retrying.
         case .conflict(let newer, isDefinite: true)
         where version != nil || write.isCertainlyAbsent && !mayHaveStored:
             let cause = "version \(write.version) is older than the stored version \(newer)"
-            failure = Failure(.conflict, cause: cause, outcome: .notApplied)
+            failure = GrepvineFailure(.conflict, cause: cause, outcome: .notApplied)
         case .conflict(let newer, _):
             let cause =
                 (version == nil ? "" : "retry rejected: ")
                 + "the key has the newer version \(newer)"
-            failure = Failure(.conflict, cause: cause, outcome: .unknown, version: write.version)
+            failure = GrepvineFailure(
+                .conflict, cause: cause, outcome: .unknown, version: write.version)
         case .failed(let quorumFailure) where quorumFailure.code == .badRequest && version != nil:
             let cause = "retry rejected: the value, type or expiry differs from the first attempt"
-            failure = Failure(.badRequest, cause: cause, outcome: .unknown, version: version)
+            failure = GrepvineFailure(
+                .badRequest, cause: cause, outcome: .unknown, version: version)
         case .failed(let quorumFailure):
             failure = context.failure(for: quorumFailure)
             if mayHaveStored { failure = failure.indefinite }
@@ -91,7 +96,7 @@ package struct ClientWrite {
     }
 
     /// Handles the response of the round in which the write ran.
-    func finish(with response: Response, _ context: inout NodeContext) {
+    func finish(with response: Response, _ context: NodeContext) {
         var response = response
         if case .atomic(.integer(let bits), let version) = response {
             let effect = Mutation.Effect(rawValue: bits)
@@ -99,9 +104,9 @@ package struct ClientWrite {
             if effect.contains(.written) { context.metrics.writes += 1 }
             if level == .localQuorum { context.waitForZone(of: key, beforeReplyingTo: request) }
             response = .written(
-                WriteReceipt(
+                GrepvineWriteReceipt(
                     version: effect.contains(.written) ? version : .zero,
-                    acks: level == .all ? owners : Consistency.quorum.required(of: owners),
+                    acks: level == .all ? owners : GrepvineConsistency.quorum.required(of: owners),
                     owners: owners, existed: effect.contains(.existed)))
         } else if case .failure(let failure) = response {
             context.metrics.writeFailures += 1

@@ -8,7 +8,7 @@ enum DeltaBatchMessage {
     /// The part of an item that follows its ID. Its byte strings point into a frame.
     struct Item {
         let baseKey: UnsafeRawBufferPointer
-        private let baseVersion: Version
+        private let baseVersion: GrepvineVersion
         private let baseHash: UInt64
         /// The bytes of the record before its value.
         private let head: UnsafeRawBufferPointer
@@ -48,7 +48,7 @@ enum DeltaBatchMessage {
 
 extension ValueDelta {
     /// Encodes the item of a `deltaBatch` from that of an `acceptBatch`.
-    func item(replacing accept: UnsafeRawBufferPointer, baseKey: Key) -> [UInt8] {
+    func item(replacing accept: UnsafeRawBufferPointer, baseKey: GrepvineKey) -> [UInt8] {
         let record = RecordView(start: accept.baseAddress.unsafelyUnwrapped)
         var item = ByteWriter(
             capacity: 72 + baseKey.bytes.count + accept.count - record.valueLength + encoded.count)

@@ -4,7 +4,7 @@ import GrepvineDistCore
 struct PendingFastRead {
     let request: RequestID
     let hash: KeyHash
-    let level: Consistency
+    let level: GrepvineConsistency
     let startedAt: Instant
     let deadline: Instant
     /// When to send a hedged request to one more replica; `distantFuture` if no hedge is pending.
@@ -17,10 +17,10 @@ struct PendingFastRead {
     /// Whether a Redis connection waits for the read, and takes its reply from `FastPathReplies`.
     let usesFastReply: Bool
     /// The version on which all replies so far agree.
-    private(set) var version: Version?
+    private(set) var version: GrepvineVersion?
     /// The index of the value in `ReadPath.bufferedValues`, while the read waits for enough
     /// matching versions.
-    var value: SlotArray<Entry>.Index?
+    var value: SlotArray<GrepvineEntry>.Index?
     /// The index in `ReadPath.quorumReads`, if the read is not a client's GET.
     var quorumRead: SlotArray<QuorumReadRequest>.Index?
     /// The index in `ReadPath.projections`, if the general path could have a replica evaluate it.
@@ -36,7 +36,7 @@ struct PendingFastRead {
     private var replied: UInt16 = 0
 
     init(
-        _ request: RequestID, _ hash: KeyHash, _ level: Consistency, startedAt: Instant,
+        _ request: RequestID, _ hash: KeyHash, _ level: GrepvineConsistency, startedAt: Instant,
         deadline: Instant, requiredReplies: Int, isLocalOwner: Bool, usesFastReply: Bool
     ) {
         self.request = request
@@ -71,14 +71,16 @@ struct PendingFastRead {
 
     /// Whether a replica's version gives the same result as the replies so far. A client's read is
     /// a miss if no replica has a record, even if their eviction floors differ (rule E1).
-    func agrees(with other: Version) -> Bool {
+    func agrees(with other: GrepvineVersion) -> Bool {
         guard let version else { return false }
-        func lacksRecord(_ version: Version) -> Bool { version == .zero || version.isUpperBound }
+        func lacksRecord(_ version: GrepvineVersion) -> Bool {
+            version == .zero || version.isUpperBound
+        }
         return version == other || quorumRead == nil && lacksRecord(version) && lacksRecord(other)
     }
 
     /// Records a replica's reply. Returns false if it disagrees with earlier replies.
-    mutating func recordReply(_ version: Version, from ownerIndex: Int) -> Bool {
+    mutating func recordReply(_ version: GrepvineVersion, from ownerIndex: Int) -> Bool {
         guard self.version == nil || agrees(with: version) else { return false }
         self.version = version
         replied |= 1 << UInt16(ownerIndex)

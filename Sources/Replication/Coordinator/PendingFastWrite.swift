@@ -11,7 +11,7 @@ package struct PendingFastWrite {
 
     var role = Role.set
     let request: RequestID
-    package let version: Version
+    package let version: GrepvineVersion
     let hash: KeyHash
     let startedAt: Instant
     let deadline: Instant
@@ -32,7 +32,7 @@ package struct PendingFastWrite {
     private(set) var hasReplied = false
 
     init(
-        _ request: RequestID, _ version: Version, _ hash: KeyHash, startedAt: Instant,
+        _ request: RequestID, _ version: GrepvineVersion, _ hash: KeyHash, startedAt: Instant,
         deadline: Instant, owners: Int, localIndex: Int?, usesFastReply: Bool
     ) {
         self.request = request
@@ -49,7 +49,7 @@ package struct PendingFastWrite {
     var isLocalOwner: Bool { localBit != 0 }
 
     /// Number of replicas that must store the record before the client gets its reply.
-    var requiredAcks: Int { Consistency.quorum.required(of: owners) }
+    var requiredAcks: Int { GrepvineConsistency.quorum.required(of: owners) }
 
     func isHeld(by ownerIndex: Int) -> Bool { holders >> UInt16(ownerIndex) & 1 == 1 }
 

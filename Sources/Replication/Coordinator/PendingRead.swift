@@ -33,7 +33,7 @@ package struct PendingRead {
         indirect case zone(ZoneWaiter)
         /// The read of a chunk that a command needs, given by the collection's key and the chunk's
         /// name.
-        case chunk(Key, [UInt8])
+        case chunk(GrepvineKey, [UInt8])
         /// A read that determines the outcome of a write for which a replica has reported a newer
         /// version.
         case writeConflict(UInt64)
@@ -45,12 +45,12 @@ package struct PendingRead {
         case transaction(UInt64)
     }
 
-    let key: Key
+    let key: GrepvineKey
     let partition: Partition
     var coordinator: ReadCoordinator
     /// If set, the read is a Paxos prepare: replicas that reply promise to accept no lower version
     /// (rule C2).
-    let ballot: Version?
+    let ballot: GrepvineVersion?
     var purpose: Purpose
     let deadline: Instant
     /// When the first requests were sent, for latency samples. Nil after a retransmission or hedge,
@@ -76,7 +76,7 @@ extension PendingRead {
 
 extension PendingRead.Purpose {
     /// The level of a `QuorumReadRequest`.
-    var level: Consistency {
+    var level: GrepvineConsistency {
         switch self {
         case .deltaBase: .one
         case .zone: .localQuorum
@@ -87,7 +87,7 @@ extension PendingRead.Purpose {
     /// The one replica that the read asks, if it is not free to choose.
     var owner: NodeID? { if case .deltaBase(_, let owner) = self { owner } else { nil } }
 
-    func prepare(under ballot: Version) -> PaxosPrepareMessage {
+    func prepare(under ballot: GrepvineVersion) -> PaxosPrepareMessage {
         guard case .transaction(_, let id, _) = self else { return PaxosPrepareMessage(ballot) }
         return PaxosPrepareMessage(ballot, for: id)
     }
@@ -96,7 +96,7 @@ extension PendingRead.Purpose {
 extension PendingRead {
     /// Whether the read has timed out. A read for the change feed outlasts its deadline while a
     /// reply is in transit, because the feed cannot continue without the value (rule A4).
-    func isOverdue(_ context: borrowing NodeContext) -> Bool {
+    func isOverdue(_ context: NodeContext) -> Bool {
         guard deadline <= context.now.instant else { return false }
         guard case .feed = purpose else { return true }
         return outstanding.allSatisfy { deadline <= context.linkTime(of: $0.owner) }

@@ -12,7 +12,7 @@ package struct PendingWrite {
         case atomic(CommandQueue)
         /// A new chunk, which must be stored before its collection references it. Carries the
         /// chunk's key and the round's ballot.
-        case chunk(Key, Version)
+        case chunk(GrepvineKey, GrepvineVersion)
         /// The write of one of a transaction's keys, or of its commit record.
         case transaction(UInt64, isCommitted: Bool)
         /// A write that completes a committed transaction on behalf of its failed coordinator.
@@ -43,7 +43,7 @@ package struct PendingWrite {
     var hasReplied = false
     /// The Paxos ballot of the atomic command that issued the write. Promises made for this ballot
     /// do not block the write (rule C2).
-    var ballot: Version?
+    var ballot: GrepvineVersion?
     /// Whether a resend is scheduled, for example to replicas at which a promise blocks the write.
     var isResendScheduled = false
     /// Number of resends that have been scheduled.
@@ -76,7 +76,7 @@ extension PendingWrite {
     var isRepair: Bool { if case .readRepair = purpose { true } else { false } }
 
     /// The highest stored version that the write may replace; nil for no condition.
-    var expected: Version? { isRepair ? coordinator.version : nil }
+    var expected: GrepvineVersion? { isRepair ? coordinator.version : nil }
 
     fileprivate var awaitedBytes: Int { hasReplied ? 0 : record.count }
 }

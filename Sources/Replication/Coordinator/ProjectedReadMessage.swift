@@ -9,7 +9,7 @@ import GrepvineTransport
 package struct ProjectedReadMessage: DecodablePeerMessage, Equatable {
     package static let kind = PeerMessageKind.projectedRead
 
-    let key: Key
+    let key: GrepvineKey
     let command: AtomicCommand
 
     /// The size in bytes up to which a value is cheaper to send than to evaluate.
@@ -17,7 +17,7 @@ package struct ProjectedReadMessage: DecodablePeerMessage, Equatable {
     /// The size in bytes of the largest command that is worth sending.
     static let maxCommandSize = 16 << 10
 
-    package init(_ command: AtomicCommand, on key: Key) {
+    package init(_ command: AtomicCommand, on key: GrepvineKey) {
         (self.command, self.key) = (command, key)
     }
 
@@ -39,7 +39,7 @@ package struct ProjectedReadMessage: DecodablePeerMessage, Equatable {
             guard let argument = reader.string() else { return nil }
             arguments.append(Array(argument))
         }
-        self.init(AtomicCommand(arguments), on: Key(Array(key)))
+        self.init(AtomicCommand(arguments), on: GrepvineKey(Array(key)))
         guard !command.mayWrite else { return nil }
     }
 }
@@ -47,7 +47,7 @@ package struct ProjectedReadMessage: DecodablePeerMessage, Equatable {
 extension Record {
     /// The content type of a record whose value is the length of the real one (8 bytes) and an
     /// encoded response. No stored record has it.
-    private static let projectedType = ContentType.metadataRecord
+    private static let projectedType = GrepvineContentType.metadataRecord
 
     var isProjected: Bool { contentType == Self.projectedType }
 
@@ -74,20 +74,20 @@ extension Record {
 extension LocalReplica {
     /// Handles another node's projected read. Anything but a large value that can be evaluated at
     /// once is answered as an ordinary read.
-    package mutating func receive(
-        _ message: ProjectedReadMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext
+    package func receive(
+        _ message: ProjectedReadMessage, _ envelope: MessageEnvelope, _ context: NodeContext
     ) {
-        if let reply = evaluate(message, epoch: envelope.header.epoch, &context) {
+        if let reply = evaluate(message, epoch: envelope.header.epoch, context) {
             _ = context.send(ReadReplyMessage(reply), envelope.request, to: envelope.sender)
             return
         }
         message.key.bytes.withUnsafeBytes {
-            receiveRead(of: $0, prepare: nil, wantsValue: true, envelope, &context)
+            receiveRead(of: $0, prepare: nil, wantsValue: true, envelope, context)
         }
     }
 
-    private mutating func evaluate(
-        _ message: ProjectedReadMessage, epoch: UInt64, _ context: inout NodeContext
+    private func evaluate(
+        _ message: ProjectedReadMessage, epoch: UInt64, _ context: NodeContext
     ) -> ReplicaReadReply? {
         let (key, command, partition) = (message.key, message.command, Partition(of: message.key))
         guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition),
@@ -95,7 +95,7 @@ extension LocalReplica {
             stored.contentType.isChunked
                 ? ReadExtent(of: command) == nil
                 : stored.valueLength > ProjectedReadMessage.maxPlainSize,
-            let record = loadRecord(key, partition, &context)
+            let record = loadRecord(key, partition, context)
         else { return nil }
         var reply = key.bytes.withUnsafeBytes { readReply($0, partition, context) }
         guard reply.state == .value else { return nil }

@@ -12,7 +12,7 @@ package struct ReadPath: ~Copyable {
     /// A buffer that is reused for each batch of replies.
     private var spareBatch = ReplicaPrefetchBatch()
     /// Values returned by other replicas, held until enough replicas confirm their version.
-    private var bufferedValues = SlotArray<Entry>()
+    private var bufferedValues = SlotArray<GrepvineEntry>()
     /// The fast-path reads of Paxos rounds and transactions.
     private var quorumReads = SlotArray<QuorumReadRequest>()
     /// The commands for which fast-path reads fetch a value from another node.
@@ -43,10 +43,11 @@ package struct ReadPath: ~Copyable {
 
     /// - Parameter projection: A command whose reply serves the reader as well as the value.
     package mutating func read(
-        _ key: Key, level: Consistency, atLeast: Version? = nil, ballot: Version? = nil,
+        _ key: GrepvineKey, level: GrepvineConsistency, atLeast: GrepvineVersion? = nil,
+        ballot: GrepvineVersion? = nil,
         projection: AtomicCommand? = nil, purpose: PendingRead.Purpose, deadline: Instant,
-        _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let partition = Partition(of: key)
         let owners =
@@ -65,14 +66,14 @@ package struct ReadPath: ~Copyable {
             owners: owners, rule: read.coordinator.rule, level: level, local: local,
             isLive: { context.isReachable($0) })
         {
-            return finish(read, with: .failed(quorumFailure), &context, &replica)
+            return finish(read, with: .failed(quorumFailure), context, replica)
         }
         guard generalPath.count < context.limits.maxPendingOperations,
             bytesHeld <= context.limits.maxPendingBytes
         else {
             context.metrics.overloaded += 1
             return finish(
-                read, with: .failed(context.tooManyPending(owners, level)), &context, &replica)
+                read, with: .failed(context.tooManyPending(owners, level)), context, replica)
         }
         let id = context.nextID()
         let requests = read.coordinator.start()
@@ -83,38 +84,38 @@ package struct ReadPath: ~Copyable {
         bytesHeld += read.bytes
         generalPath[id] = read
         context.timers.add(.read(id), due: context.now.instant + context.timeouts.retry)
-        sendRequests(requests, for: id, &context, &replica)
-        scheduleHedge(of: id, &context)
+        sendRequests(requests, for: id, context, replica)
+        scheduleHedge(of: id, context)
     }
 
     /// Restarts the reads of partitions whose owners have changed (rule M1).
     package mutating func reroute(
-        _ changed: PartitionSet, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in generalPath.filter({ changed.contains($0.value.partition) }).keys.sorted() {
             guard let old = generalPath.removeValue(forKey: id) else { continue }
             bytesHeld -= old.bytes
             context.metrics.rebalance.reroutedRequests += 1
-            restart(old, &context, &replica)
+            restart(old, context, replica)
         }
         for id in fastPath.ids(where: { changed.contains($0.hash.partition) }) {
             guard let index = fastPath.index(of: id) else { continue }
             context.metrics.rebalance.reroutedRequests += 1
-            fallBack(index, &context, &replica)
+            fallBack(index, context, replica)
         }
     }
 
     private mutating func restart(
-        _ old: PendingRead, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ old: PendingRead, _ context: NodeContext, _ replica: LocalReplica
     ) {
         read(
             old.key, level: old.coordinator.level, atLeast: old.coordinator.atLeast,
-            ballot: old.ballot, purpose: old.purpose, deadline: old.deadline, &context, &replica)
+            ballot: old.ballot, purpose: old.purpose, deadline: old.deadline, context, replica)
     }
 
     private mutating func sendRequests(
-        _ requests: [ReadCoordinator.ReplicaRequest], for id: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ requests: [ReadCoordinator.ReplicaRequest], for id: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let key = generalPath[id]?.key, let deadline = generalPath[id]?.deadline else {
             return
@@ -148,25 +149,25 @@ package struct ReadPath: ~Copyable {
         }
         if let localRequest {
             readLocalReplica(
-                wantsValue: localRequest.wantsValue, for: id, mayWait: true, &context, &replica)
+                wantsValue: localRequest.wantsValue, for: id, mayWait: true, context, replica)
         }
-        for owner in unreachable { fail(.unreachable, of: id, from: owner, &context, &replica) }
+        for owner in unreachable { fail(.unreachable, of: id, from: owner, context, replica) }
     }
 
     /// Serves a read's request to this node's own replica.
     ///
     /// - Parameter mayWait: Whether the read may wait for the key's current promise to end.
     package mutating func readLocalReplica(
-        wantsValue: Bool, for id: UInt64, mayWait: Bool, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        wantsValue: Bool, for id: UInt64, mayWait: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let key = generalPath[id]?.key, let partition = generalPath[id]?.partition else {
             return
         }
         guard context.isOwner(of: partition) else {
             return fail(
-                .notOwner(epoch: context.topology?.epoch ?? 0), of: id, from: context.id, &context,
-                &replica)
+                .notOwner(epoch: context.topology?.epoch ?? 0), of: id, from: context.id, context,
+                replica)
         }
         if mayWait {
             let prepare = generalPath[id]?.promise
@@ -179,32 +180,32 @@ package struct ReadPath: ~Copyable {
         }
         if let promise = generalPath[id]?.promise,
             !key.bytes.withUnsafeBytes({
-                replica.handlePrepare(promise, on: $0, partition, &context)
+                replica.handlePrepare(promise, on: $0, partition, context)
             })
         {
-            return fail(.refused(.conflict), of: id, from: context.id, &context, &replica)
+            return fail(.refused(.conflict), of: id, from: context.id, context, replica)
         }
         var reply = key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
         if generalPath[id]?.ballot == nil, replica.promises.isLocked(replica.store.hash(of: key)) {
             reply.markProvisional()
         }
         if wantsValue, reply.state != .absent, reply.state != .evicted {
-            reply.record = replica.loadRecord(key, partition, &context)
+            reply.record = replica.loadRecord(key, partition, context)
         }
-        handleReadReply(reply, of: id, from: context.id, &context, &replica)
+        handleReadReply(reply, of: id, from: context.id, context, replica)
     }
 
     /// Handles a replica's reply to a read. `reply` is nil if the node reports that it does not own
     /// the key.
     package mutating func handleReadReply(
         _ reply: ReplicaReadReply?, of id: UInt64, from owner: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
-        if let index = fastPath.index(of: id) { return fallBack(index, &context, &replica) }
+        if let index = fastPath.index(of: id) { return fallBack(index, context, replica) }
         guard let isOverdue = generalPath[id]?.isOverdue(context) else { return }
         // Do not trust a reply after the deadline: this node may have been paused, and the replica
         // may have lost its data since.
-        guard !isOverdue else { return handleTimer(id, &context, &replica) }
+        guard !isOverdue else { return handleTimer(id, context, replica) }
         // The replica is in another epoch. The read restarts when this node adopts that epoch, and
         // is hedged or resent if the replica is behind (rule M1).
         guard var reply else { return }
@@ -213,7 +214,7 @@ package struct ReadPath: ~Copyable {
                 generalPath[id]?.purpose = .atomic(rewrites: true)
             } else if !read.coordinator.mayBeStale, read.purpose.owner == nil, !context.isSoleOwner
             {
-                return fail(.refused(.conflict), of: id, from: owner, &context, &replica)
+                return fail(.refused(.conflict), of: id, from: owner, context, replica)
             }
             reply.isRecovering = false
         }
@@ -233,7 +234,7 @@ package struct ReadPath: ~Copyable {
             recordValueSize(of: reply.record?.projected?.length ?? bytes)
         }
         if let step = generalPath[id]?.coordinator.receive(reply, from: owner) {
-            proceed(id, step, &context, &replica)
+            proceed(id, step, context, replica)
         }
     }
 
@@ -246,61 +247,61 @@ package struct ReadPath: ~Copyable {
 
     package mutating func fail(
         _ failure: ReadCoordinator.ReplicaFailure, of id: UInt64, from owner: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         generalPath[id]?.outstanding.removeAll { $0.owner == owner }
         if let step = generalPath[id]?.coordinator.receive(failure, from: owner) {
-            proceed(id, step, &context, &replica)
+            proceed(id, step, context, replica)
         }
         // Two proposers that each hold one promise must not both wait for a silent third replica.
         let awaitsSilentReplica = generalPath[id]?.outstanding.contains {
             context.peers[$0.owner]?.health.isAvoided(at: context.now.instant) == true
         }
         if awaitsSilentReplica == true, let step = generalPath[id]?.coordinator.abortOnConflict() {
-            proceed(id, step, &context, &replica)
+            proceed(id, step, context, replica)
         }
     }
 
     mutating func proceed(
-        _ id: UInt64, _ step: ReadCoordinator.Step, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, _ step: ReadCoordinator.Step, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         switch step {
         case .wait: break
-        case .send(let requests): sendRequests(requests, for: id, &context, &replica)
+        case .send(let requests): sendRequests(requests, for: id, context, replica)
         // A projection cannot repair a replica, so the read starts again without it.
         case .readRepair(let reply, _) where reply.record?.isProjected == true:
             guard let read = generalPath.removeValue(forKey: id) else { return }
             bytesHeld -= read.bytes
-            restart(read, &context, &replica)
+            restart(read, context, replica)
         case .readRepair(let reply, let owners):
-            repairBeforeReply(reply, to: owners, for: id, &context)
+            repairBeforeReply(reply, to: owners, for: id, context)
         case .reconcile:
             guard let read = generalPath[id] else { return }
             context.markDirty(read.partition)
             // A plain read waits for its retry timer. A round's promise would block the copy.
             if !read.waitsForPromises, let step = generalPath[id]?.coordinator.abortOnConflict() {
-                proceed(id, step, &context, &replica)
+                proceed(id, step, context, replica)
             }
         case .finish(let outcome):
             guard let read = generalPath.removeValue(forKey: id) else { return }
             bytesHeld -= read.bytes
             // A read under a ballot needs no background repair, because its command is about to
             // rewrite the key.
-            if read.ballot == nil { repair(read, &context) }
-            finish(read, with: outcome, &context, &replica)
+            if read.ballot == nil { repair(read, context) }
+            finish(read, with: outcome, context, replica)
         }
     }
 
     /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
     /// deadline.
     package mutating func handleTimer(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let read = generalPath[id] else { return }
         if read.isOverdue(context) {
             if let step = generalPath[id]?.coordinator.timeOut() {
-                proceed(id, step, &context, &replica)
+                proceed(id, step, context, replica)
             }
             return
         }
@@ -309,39 +310,39 @@ package struct ReadPath: ~Copyable {
         generalPath[id]?.startedAt = nil
         for request in read.outstanding { context.recordTimeout(of: request.owner) }
         if let step = generalPath[id]?.coordinator.abortOnConflict(), step != .wait {
-            return proceed(id, step, &context, &replica)
+            return proceed(id, step, context, replica)
         }
         if let hedge = generalPath[id]?.coordinator.hedge() {
-            sendRequests([hedge], for: id, &context, &replica)
+            sendRequests([hedge], for: id, context, replica)
         }
         generalPath[id]?.outstanding.removeAll { !context.isBacklogged($0.owner) }
         let lost = read.outstanding.filter { !context.isBacklogged($0.owner) }
-        sendRequests(lost, for: id, &context, &replica)
+        sendRequests(lost, for: id, context, replica)
         if let step = generalPath[id]?.coordinator.hedgeRepair() {
-            proceed(id, step, &context, &replica)
+            proceed(id, step, context, replica)
         }
     }
 
     package mutating func linkDown(
-        _ owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in generalPath.keys.sorted()
         where generalPath[id]?.outstanding.contains(where: { $0.owner == owner }) == true {
-            fail(.unreachable, of: id, from: owner, &context, &replica)
+            fail(.unreachable, of: id, from: owner, context, replica)
         }
     }
 
     /// Acts on the outcome of a read according to its purpose: replies to the client, starts the
     /// write that follows, or notifies the requesting component.
     private mutating func finish(
-        _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         var failure: Response?
         if case .failed(let quorumFailure) = outcome {
             // The read has already waited, for a lock or for anti-entropy.
             if quorumFailure.code == .conflict, read.waitsForPromises, !read.isOverdue(context) {
-                return restart(read, &context, &replica)
+                return restart(read, context, replica)
             }
             failure = .failure(context.failure(for: quorumFailure))
         }
@@ -350,13 +351,13 @@ package struct ReadPath: ~Copyable {
         case .transaction(_, _, let bound?)
         where outcome == .absent && read.coordinator.stablePoint > bound:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
-            return context.events.append(.readFinished(read.key, read.purpose, removed))
+            return context.emit(.readFinished(read.key, read.purpose, removed))
         case .atomic, .transaction, .commitPart, .deltaBase, .zone, .chunk, .writeConflict,
             .trackedGet, .feed:
-            return context.events.append(.readFinished(read.key, read.purpose, outcome))
+            return context.emit(.readFinished(read.key, read.purpose, outcome))
         case .get(let request, let others):
             let isStale = read.coordinator.mayBeStale
-            if request.origin == .client { replica.countRead(of: read.key, outcome, &context) }
+            if request.origin == .client { replica.countRead(of: read.key, outcome, context) }
             if case .value(let record) = outcome, let response = record.projected?.response {
                 context.metrics.reads.hits += 1
                 return context.reply(response, to: request)
@@ -379,14 +380,14 @@ package struct ReadPath: ~Copyable {
                 context.reply(failure, to: client.request)
             } else {
                 // Even an absent key gets a tombstone, which shuts out writes that are in flight.
-                context.events.append(.mutate(Mutation(.delete, level: client.level), client))
+                context.emit(.mutate(Mutation(.delete, level: client.level), client))
             }
         }
         if failure != nil { context.metrics.readFailures += 1 }
     }
 
     /// Schedules a hedge for when the read exceeds the tail latency of the slowest replica queried.
-    private mutating func scheduleHedge(of id: UInt64, _ context: inout NodeContext) {
+    private mutating func scheduleHedge(of id: UInt64, _ context: NodeContext) {
         guard let read = generalPath[id], read.coordinator.canHedge else { return }
         hedging.budget.recordRequest()
         let tailLatency = read.outstanding.reduce(TailLatencyEstimator.minEstimate) {
@@ -398,16 +399,16 @@ package struct ReadPath: ~Copyable {
         hedging.timers.add(id, deadline: context.now.instant + tailLatency)
     }
 
-    package mutating func hedgeIfDue(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func hedgeIfDue(_ context: NodeContext, _ replica: LocalReplica) {
         for id in hedging.timers.popExpired(until: context.now.instant) {
-            hedgeIfDue(id, &context, &replica)
+            hedgeIfDue(id, context, replica)
         }
         guard hedging.nextFastPathHedge <= context.now.instant else { return }
         var next = Instant.distantFuture
         for index in fastPath.indices where !fastPath.isFinished(at: index) {
             if fastPath[index].hedgeAt <= context.now.instant {
                 fastPath[index].hedgeAt = .distantFuture
-                hedge(index, &context)
+                hedge(index, context)
             } else {
                 next = min(next, fastPath[index].hedgeAt)
             }
@@ -421,7 +422,7 @@ package struct ReadPath: ~Copyable {
     /// Queries one more replica if the read is still pending and the budget allows. The first reply
     /// to arrive is used.
     private mutating func hedgeIfDue(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let read = generalPath[id], read.startedAt != nil, read.coordinator.canHedge else {
             return
@@ -437,7 +438,7 @@ package struct ReadPath: ~Copyable {
             context.peers.all[index].health.tail.recordSlowReply()
         }
         if let hedge = generalPath[id]?.coordinator.hedge() {
-            sendRequests([hedge], for: id, &context, &replica)
+            sendRequests([hedge], for: id, context, replica)
         }
     }
 }
@@ -450,8 +451,8 @@ extension ReadPath {
     /// Returns 0 for an owned key while the store has no large records, because the limit on the
     /// number of requests then suffices.
     package func expectedBytes(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Int {
         if !replica.store.hasLargeRecords, context.isOwner(of: hash.partition) { return 0 }
         if let record = replica.store.find(key, hash) { return record.valueLength }
@@ -471,27 +472,27 @@ extension ReadPath {
 /// the fast path with GET, and restart on the general path under the same ballot.
 extension ReadPath {
     package mutating func read(
-        _ request: QuorumReadRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let hasBegun = request.key.bytes.withUnsafeBytes { key in
-            begin(request, key, &context, &replica)
+            begin(request, key, context, replica)
         }
-        if !hasBegun { readOnGeneralPath(request, &context, &replica) }
+        if !hasBegun { readOnGeneralPath(request, context, replica) }
     }
 
     mutating func readOnGeneralPath(
-        _ request: QuorumReadRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ request: QuorumReadRequest, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let level = request.purpose.level
         read(
             request.key, level: level, atLeast: request.atLeast, ballot: request.ballot,
             projection: level == .localQuorum ? AtomicCommand("exists") : nil,
-            purpose: request.purpose, deadline: request.deadline, &context, &replica)
+            purpose: request.purpose, deadline: request.deadline, context, replica)
     }
 
     private mutating func begin(
-        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         let hash =
             request.localCopy?.queue.hash
@@ -502,22 +503,22 @@ extension ReadPath {
             prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
             begin(
                 key, hash, .quorum, .none, until: request.deadline, usesFastReply: false,
-                prepare: prepare.map { PrepareBatchMessage.Suffix($0) }, &context)
+                prepare: prepare.map { PrepareBatchMessage.Suffix($0) }, context)
         else { return false }
         let index = fastPath.indices.upperBound - 1
         fastPath[index].quorumRead = quorumReads.insert(request)
         fastPath[index].hasLocalVersion = request.localCopy != nil
         if let prepare,
-            replica.promise(prepare, on: key, hash, sharing: request.key, &context) == nil
+            replica.promise(prepare, on: key, hash, sharing: request.key, context) == nil
         {
-            fallBack(index, &context, &replica)
+            fallBack(index, context, replica)
         }
         return true
     }
 
     private func mayBatch(
         _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         switch request.purpose {
         case .atomic: request.localCopy != nil
@@ -533,8 +534,8 @@ extension ReadPath {
     /// Reports a read for which enough other replicas have returned the same version. Falls back to
     /// the general path if the local replica disagrees.
     private mutating func finishQuorumRead(
-        _ index: Int, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ index: Int, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let read = fastPath[index]
         fastPath.finish(at: index)
@@ -543,15 +544,15 @@ extension ReadPath {
         else { preconditionFailure("a complete quorum read lacks its request or version") }
         if let (localVersion, queue) = request.localCopy {
             guard localVersion == version else {
-                return readOnGeneralPath(request, &context, &replica)
+                return readOnGeneralPath(request, context, replica)
             }
-            return context.events.append(.localCopyConfirmed(queue))
+            return context.emit(.localCopyConfirmed(queue))
         }
         guard request.ballot != nil || !replica.promises.isLocked(read.hash),
-            let local = replica.localCopy(of: request.key, read.hash, &context),
+            let local = replica.localCopy(of: request.key, read.hash, context),
             local.storedVersion == version
-        else { return readOnGeneralPath(request, &context, &replica) }
-        context.events.append(.readFinished(request.key, request.purpose, local))
+        else { return readOnGeneralPath(request, context, replica) }
+        context.emit(.readFinished(request.key, request.purpose, local))
     }
 }
 
@@ -560,12 +561,12 @@ extension LocalReplica {
     /// this replica does not count towards a quorum.
     ///
     /// - Parameter withValue: If false, an empty string stands in for the value.
-    mutating func localCopy(
-        of key: Key, _ hash: KeyHash, withValue: Bool = true, _ context: inout NodeContext
+    func localCopy(
+        of key: GrepvineKey, _ hash: KeyHash, withValue: Bool = true, _ context: NodeContext
     ) -> ReadCoordinator.Outcome? {
         guard context.isOwner(of: hash.partition) else { return nil }
         return key.bytes.withUnsafeBytes { bytes -> ReadCoordinator.Outcome? in
-            let record = withValue ? load(bytes, hash, &context) : store.access(bytes, hash)
+            let record = withValue ? load(bytes, hash, context) : store.access(bytes, hash)
             let reply = readReply(bytes, record, hash.partition, context)
             guard !reply.isRecovering else { return nil }
             switch reply.state {
@@ -588,7 +589,7 @@ extension LocalReplica {
 
 extension ReadCoordinator.Outcome {
     /// The version in the read replies that give this outcome.
-    var storedVersion: Version {
+    var storedVersion: GrepvineVersion {
         if case .evicted(let version) = self { version } else { version ?? .zero }
     }
 }
@@ -601,12 +602,12 @@ extension RequestID {
 /// Identifies a read repair in flight: a record, identified by its version (rule V2), and the stale
 /// replica that it is sent to.
 package struct ReadRepairID: Hashable {
-    let version: Version
+    let version: GrepvineVersion
     let owner: NodeID
     /// The Paxos ballot of the atomic command whose read found the record. The stale replica's
     /// promise to that ballot blocks other writes, but lets a repair that carries the ballot
     /// through. It is zero for a round without a ballot, whose repair must not wait either.
-    var ballot: Version?
+    var ballot: GrepvineVersion?
 }
 
 /// Read repair: sends the newest record to the replicas that a read found to be stale (rule R2).
@@ -614,25 +615,25 @@ package struct ReadRepairID: Hashable {
 extension ReadPath {
     /// Repairs stale members of the read quorum. The read's reply waits for these writes.
     private mutating func repairBeforeReply(
-        _ reply: ReplicaReadReply, to owners: [NodeID], for id: UInt64, _ context: inout NodeContext
+        _ reply: ReplicaReadReply, to owners: [NodeID], for id: UInt64, _ context: NodeContext
     ) {
         guard let key = generalPath[id]?.key, let record = reply.record(of: key) else { return }
-        for owner in owners { repair(owner, with: record, for: id, &context) }
+        for owner in owners { repair(owner, with: record, for: id, context) }
     }
 
     /// Repairs, in the background, the stale replicas that the read did not need for its quorum.
-    mutating func repair(_ read: PendingRead, _ context: inout NodeContext) {
+    mutating func repair(_ read: PendingRead, _ context: NodeContext) {
         guard let (reply, owners) = read.coordinator.backgroundRepairs,
             let record = reply.record(of: read.key)
         else { return }
         guard !record.isProjected else { return context.markDirty(read.partition) }
-        for owner in owners { repair(owner, with: record, for: nil, &context) }
+        for owner in owners { repair(owner, with: record, for: nil, context) }
     }
 
     /// Sends a record to one stale replica, unless that repair is already in flight. The record
     /// keeps its version, so it never overwrites a newer one.
     private mutating func repair(
-        _ owner: NodeID, with record: Record, for read: UInt64?, _ context: inout NodeContext
+        _ owner: NodeID, with record: Record, for read: UInt64?, _ context: NodeContext
     ) {
         let pending = read.flatMap { generalPath[$0] }
         let ballot = pending?.ballot ?? (pending?.waitsForPromises == false ? .zero : nil)
@@ -642,7 +643,7 @@ extension ReadPath {
         guard !isInFlight else { return }
         let span = context.currentSpan?.child("read repair")
         span?.set("grepvine.peer", context.name(of: owner))
-        context.events.append(
+        context.emit(
             .write(
                 PendingWrite(
                     coordinator: WriteCoordinator(
@@ -658,7 +659,7 @@ extension ReadPath {
     /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.
     package mutating func handleRepairOutcome(
         _ repair: ReadRepairID, _ partition: Partition, with outcome: WriteCoordinator.Outcome,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let readers = repairs.removeValue(forKey: repair) ?? []
         let result: ReadCoordinator.RepairResult
@@ -672,16 +673,16 @@ extension ReadPath {
             result = .failed
             context.markDirty(partition, at: repair.owner)
         }
-        for reader in readers { resumeAfterRepair(reader, repair, result, &context, &replica) }
+        for reader in readers { resumeAfterRepair(reader, repair, result, context, replica) }
     }
 
     private mutating func resumeAfterRepair(
         _ id: UInt64, _ repair: ReadRepairID, _ result: ReadCoordinator.RepairResult,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let read = generalPath[id] else { return }
         guard context.now.instant < read.deadline else {
-            return handleTimer(id, &context, &replica)
+            return handleTimer(id, context, replica)
         }
         var result = result
         switch (read.purpose, result) {
@@ -699,7 +700,7 @@ extension ReadPath {
         }
         let step = generalPath[id]?.coordinator.repairCompleted(
             repair.version, on: repair.owner, result)
-        if let step { proceed(id, step, &context, &replica) }
+        if let step { proceed(id, step, context, replica) }
     }
 }
 
@@ -727,12 +728,12 @@ extension ReadPath {
 
     /// Reads a key at QUORUM, and replies with the version that `Transaction.watched` expects.
     package mutating func watch(
-        _ key: Key, _ id: RequestID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ key: GrepvineKey, _ id: RequestID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let earlier = HybridTimestamp(context.now.wall + (.zero - Self.maxTimestampLag))
         read(
             key, level: .quorum, purpose: .watch(id, earlier: earlier),
-            deadline: context.operationDeadline, &context, &replica)
+            deadline: context.operationDeadline, context, replica)
     }
 }
 
@@ -741,7 +742,7 @@ extension ReadCoordinator.Outcome {
     ///
     /// - Parameter removalBound: A timestamp below those of all later writes, which stands in for
     ///   the version of a key without a record.
-    func watchedVersion(removalBound: HybridTimestamp) -> Version {
+    func watchedVersion(removalBound: HybridTimestamp) -> GrepvineVersion {
         if case .value(let record) = self { return record.version }
         let last = version ?? .upperBound(max(removalBound, storedVersion.clock))
         return last.watched(hasValue: false)
@@ -755,11 +756,13 @@ extension ReadPath {
     /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must
     /// take the general path.
     package mutating func begin(
-        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
-        projection: AtomicCommand? = nil, _ context: inout NodeContext
+        getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: GrepvineConsistency?,
+        _ id: RequestID,
+        projection: AtomicCommand? = nil, _ context: NodeContext
     ) -> Bool {
         // While remote values are small, batching saves more than a projection.
-        guard Key.isValid(key), projection == nil || valueSizeEstimate <= Self.minEstimate else {
+        guard GrepvineKey.isValid(key), projection == nil || valueSizeEstimate <= Self.minEstimate
+        else {
             return false
         }
         var id = id
@@ -767,7 +770,7 @@ extension ReadPath {
         let level = level ?? context.configuration.readConsistency
         let end = context.operationDeadline
         guard context.replies.order.isIdle(id.keyOrderTicket),
-            begin(key, hash, level, id, until: end, usesFastReply: true, &context)
+            begin(key, hash, level, id, until: end, usesFastReply: true, context)
         else { return false }
         if let projection {
             fastPath[fastPath.indices.upperBound - 1].projection = projections.insert(projection)
@@ -780,20 +783,20 @@ extension ReadPath {
     /// Starts a decoded read request on the fast path. Returns false if it must take the general
     /// path.
     package mutating func begin(
-        _ key: Key, _ level: Consistency, _ id: RequestID, until end: Instant,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ key: GrepvineKey, _ level: GrepvineConsistency, _ id: RequestID, until end: Instant,
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         key.bytes.withUnsafeBytes { bytes in
             let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
-            return begin(bytes, hash, level, id, until: end, usesFastReply: false, &context)
+            return begin(bytes, hash, level, id, until: end, usesFastReply: false, context)
         }
     }
 
     /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
     mutating func begin(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: Consistency,
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: GrepvineConsistency,
         _ request: RequestID, until end: Instant, usesFastReply: Bool,
-        prepare: PrepareBatchMessage.Suffix? = nil, _ context: inout NodeContext
+        prepare: PrepareBatchMessage.Suffix? = nil, _ context: NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
@@ -838,7 +841,7 @@ extension ReadPath {
             let owner = context.routes.owner(rotation, of: hash.partition)
             guard read.wasQueried(owner.preference) else { continue }
             let kind = read.requestKind(forValue: valueSource == owner.preference)
-            enqueueRequest(owner.peer, kind, item, for: id, &context)
+            enqueueRequest(owner.peer, kind, item, for: id, context)
         }
         return true
     }
@@ -848,7 +851,7 @@ extension ReadPath {
 
     private func enqueueRequest(
         _ peer: Int, _ kind: PeerMessageKind, _ key: UnsafeRawBufferPointer, for id: UInt64,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, key)
     }
@@ -860,7 +863,7 @@ extension ReadPath {
     /// ID, whatever the key. The reads of one event loop iteration then share a frame and complete
     /// in order, and the load stays even.
     private func nextOwner(
-        for read: PendingFastRead, _ context: borrowing NodeContext
+        for read: PendingFastRead, _ context: NodeContext
     ) -> (ownerIndex: Int, peer: Int)? {
         var best: (ownerIndex: Int, peer: Int)?
         var lowest = (rank: Int.max, order: Int.max)
@@ -877,7 +880,7 @@ extension ReadPath {
     }
 
     /// Sends a hedged request to one more replica, because the read is slower than usual (rule R3).
-    private mutating func hedge(_ index: Int, _ context: inout NodeContext) {
+    private mutating func hedge(_ index: Int, _ context: NodeContext) {
         let read = fastPath[index]
         guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return }
         guard hedging.budget.tryAcquire() else {
@@ -897,7 +900,7 @@ extension ReadPath {
         enqueueRequest(
             peer, read.requestKind(forValue: read.awaitsValue),
             UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size),
-            for: fastPath.id(at: index), &context)
+            for: fastPath.id(at: index), context)
     }
 
     private func key(of index: Int) -> UnsafeRawBufferPointer {
@@ -908,8 +911,8 @@ extension ReadPath {
 
     /// Handles a replica's batch of versions. Returns false if the body is malformed.
     package mutating func handleVersionBatchReply(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard body.count % 24 == 0 else { return false }
         let peer = context.peers.position(of: owner)
@@ -918,29 +921,29 @@ extension ReadPath {
         for offset in stride(from: 0, to: body.count, by: 24) {
             let id = body.word(at: offset)
             guard let index = fastPath.index(of: id) else { continue }
-            if offset == 0 { recordLatency(of: owner, to: index, &context) }
-            guard recordReply(body.version(at: offset + 8), of: index, from: peer, &context) else {
-                fallBack(index, &context, &replica)
+            if offset == 0 { recordLatency(of: owner, to: index, context) }
+            guard recordReply(body.version(at: offset + 8), of: index, from: peer, context) else {
+                fallBack(index, context, replica)
                 continue
             }
             guard fastPath[index].isComplete else { continue }
             guard fastPath[index].isLocalOwner, !fastPath[index].hasLocalVersion else {
-                finish(index, &context, &replica)
+                finish(index, context, replica)
                 continue
             }
             complete.append(id, RecordStore.Prefetch(fastPath[index].hash, for: .value))
         }
         for index in complete.indices {
             let id = complete.item(index, in: replica.store).id
-            if let index = fastPath.index(of: id) { finish(index, &context, &replica) }
+            if let index = fastPath.index(of: id) { finish(index, context, replica) }
         }
         return true
     }
 
     /// Handles a replica's batch of records. Returns false if the body is malformed.
     package mutating func handleReadBatchReply(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         let peer = context.peers.position(of: owner)
         var offset = 0
@@ -951,26 +954,27 @@ extension ReadPath {
             let isFirst = offset == 0
             offset += 8 + record.size
             guard let index = fastPath.index(of: id) else { continue }
-            if isFirst { recordLatency(of: owner, to: index, &context) }
+            if isFirst { recordLatency(of: owner, to: index, context) }
             recordValueSize(of: record.valueLength)
             guard !record.isTombstone, record.hasKey(key(of: index)),
-                recordReply(record.version, of: index, from: peer, &context)
+                recordReply(record.version, of: index, from: peer, context)
             else {
-                fallBack(index, &context, &replica)
+                fallBack(index, context, replica)
                 continue
             }
             if fastPath[index].isComplete {
-                finish(index, with: record, &context, &replica)
+                finish(index, with: record, context, replica)
             } else {
                 discardBufferedValue(of: index)
                 let isStale = fastPath[index].level == .one
-                fastPath[index].value = bufferedValues.insert(Entry(record, mayBeStale: isStale))
+                fastPath[index].value = bufferedValues.insert(
+                    GrepvineEntry(record, mayBeStale: isStale))
             }
         }
         return offset == body.count
     }
 
-    private func recordLatency(of owner: NodeID, to index: Int, _ context: inout NodeContext) {
+    private func recordLatency(of owner: NodeID, to index: Int, _ context: NodeContext) {
         context.recordReply(from: owner, after: context.now.instant - fastPath[index].startedAt)
     }
 
@@ -979,7 +983,7 @@ extension ReadPath {
     ///
     /// - Parameter peer: The replica's index in the peer table.
     private mutating func recordReply(
-        _ version: Version, of index: Int, from peer: Int?, _ context: inout NodeContext
+        _ version: GrepvineVersion, of index: Int, from peer: Int?, _ context: NodeContext
     ) -> Bool {
         // Do not trust a reply after the deadline: this node may have been paused, and the replica
         // may have lost its data since.
@@ -997,33 +1001,33 @@ extension ReadPath {
     ///
     /// - Parameter found: The record that another replica has just sent, if any.
     private mutating func finish(
-        _ index: Int, with found: RecordView? = nil, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ index: Int, with found: RecordView? = nil, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let read = fastPath[index]
         let buffered = read.value.flatMap { self.bufferedValues.take($0) }
         fastPath[index].value = nil
         guard read.quorumRead == nil else {
-            return finishQuorumRead(index, &context, &replica)
+            return finishQuorumRead(index, context, replica)
         }
         var found = found
         if read.isLocalOwner {
             let key = key(of: index)
-            let record = replica.load(key, read.hash, &context)
+            let record = replica.load(key, read.hash, context)
             let reply = replica.fastReadReply(key, record, read.hash.partition, context)
             guard let reply, read.agrees(with: reply.version), !replica.promises.isLocked(read.hash)
             else {
-                return fallBack(index, &context, &replica)
+                return fallBack(index, context, replica)
             }
             found = reply.state == .value ? record : nil
         }
         if context.evicts, found != nil || buffered != nil, read.request.origin == .client {
-            replica.countRead(of: key(of: index), read.hash, &context)
+            replica.countRead(of: key(of: index), read.hash, context)
         }
         if let projection = read.projection { _ = projections.take(projection) }
         fastPath.finish(at: index)
         if found == nil, buffered == nil {
-            replica.countMiss(read.hash, &context)
+            replica.countMiss(read.hash, context)
         } else {
             context.metrics.reads.hits += 1
         }
@@ -1035,7 +1039,7 @@ extension ReadPath {
             context.replies.add(fastPath: .absent, to: read.request)
         } else {
             let isStale = !read.isLocalOwner && read.level == .one
-            let entry = found.map { Entry($0, mayBeStale: isStale) } ?? buffered
+            let entry = found.map { GrepvineEntry($0, mayBeStale: isStale) } ?? buffered
             context.reply(.entry(entry), to: read.request)
         }
     }
@@ -1047,27 +1051,27 @@ extension ReadPath {
 
     /// Restarts a fast-path read on the general path.
     mutating func fallBack(
-        _ index: Int, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ index: Int, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
         defer { context.enter(outer) }
         discardBufferedValue(of: index)
         if let request = fastPath[index].quorumRead.flatMap({ quorumReads.take($0) }) {
             fastPath.finish(at: index)
-            return readOnGeneralPath(request, &context, &replica)
+            return readOnGeneralPath(request, context, replica)
         }
         let (request, deadline) = (fastPath[index].request, fastPath[index].deadline)
         let level = fastPath[index].level
-        let key = Key(Array(key(of: index)))
+        let key = GrepvineKey(Array(key(of: index)))
         let projection = fastPath[index].projection.flatMap { projections.take($0) }
         fastPath.finish(at: index)
         read(
             key, level: level, projection: projection, purpose: .get(request, []),
-            deadline: deadline, &context, &replica)
+            deadline: deadline, context, replica)
     }
 
     /// Records a timeout for each queried replica that has not replied.
-    mutating func recordTimeout(of read: PendingFastRead, _ context: inout NodeContext) {
+    mutating func recordTimeout(of read: PendingFastRead, _ context: NodeContext) {
         let owners = context.topology?.owners(of: read.hash.partition) ?? []
         for (ownerIndex, owner) in owners.enumerated() where read.awaitsReply(ownerIndex) {
             context.recordTimeout(of: owner)
@@ -1077,22 +1081,22 @@ extension ReadPath {
     /// Moves reads that have waited for the retry interval to the general path, which retries each
     /// of them individually.
     package mutating func wake(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let cutoff = context.now.instant - context.timeouts.retry
         while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
-            recordTimeout(of: fastPath[oldest], &context)
-            fallBack(oldest, &context, &replica)
+            recordTimeout(of: fastPath[oldest], context)
+            fallBack(oldest, context, replica)
         }
     }
 
     /// Moves all fast-path reads to the general path, after a connection failure.
-    package mutating func fallBackAll(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        while let oldest = fastPath.oldest { fallBack(oldest, &context, &replica) }
+    package mutating func fallBackAll(_ context: NodeContext, _ replica: LocalReplica) {
+        while let oldest = fastPath.oldest { fallBack(oldest, context, replica) }
     }
 
     /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.
-    package func nextWake(_ context: borrowing NodeContext) -> Instant {
+    package func nextWake(_ context: NodeContext) -> Instant {
         guard let oldest = fastPath.oldest else { return hedging.nextDeadline }
         let timeout = fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds
         return min(hedging.nextDeadline, Instant(nanoseconds: timeout))

@@ -35,8 +35,8 @@ package struct WritePath: ~Copyable {
 
     /// Starts a set or delete as a plain write.
     package mutating func write(
-        _ mutation: Mutation, for client: ClientWrite, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ mutation: Mutation, for client: ClientWrite, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let (partition, level) = (Partition(of: client.key), client.level)
         let version = client.version ?? context.clock.next(at: context.now.wall)
@@ -65,14 +65,14 @@ package struct WritePath: ~Copyable {
             PendingWrite(
                 coordinator: coordinator, record: record.encoded(), partition: partition, ttl: ttl,
                 purpose: purpose, deadline: client.deadline, startedAt: context.now.instant),
-            &context, &replica)
+            context, replica)
     }
 
     /// Converts a TTL to an expiry time. The TTL counts from the version's timestamp, so that a
     /// retry under the same version writes an identical record (rule V2). It counts from now if
     /// another node's clock has pushed the timestamp far ahead.
-    func expiry(_ ttl: Duration?, of version: Version, _ context: borrowing NodeContext)
-        -> WallTime?
+    func expiry(_ ttl: Duration?, of version: GrepvineVersion, _ context: NodeContext)
+        -> GrepvineTime?
     {
         let timestamp = version.clock.wall
         let isTimestampCurrent = timestamp - context.now.wall <= VersionClock.tolerance
@@ -81,14 +81,14 @@ package struct WritePath: ~Copyable {
 
     /// Reports the outcome of a write to the client or component that requested it.
     func finish(
-        _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ context: inout NodeContext
+        _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ context: NodeContext
     ) {
         if case .failed(let failure) = outcome { write.span?.end(failure.code) }
         write.span?.end()
         switch write.purpose {
-        case .client(let client): client.finish(write, with: outcome, &context)
+        case .client(let client): client.finish(write, with: outcome, context)
         case .readRepair, .atomic, .chunk, .transaction, .transactionRecovery:
-            context.events.append(.writeFinished(write.purpose, write.partition, outcome))
+            context.emit(.writeFinished(write.purpose, write.partition, outcome))
         case .cleanup: break
         }
     }
@@ -96,31 +96,31 @@ package struct WritePath: ~Copyable {
     /// Starts a write whose record already has its version. Fails immediately if too few replicas
     /// are reachable or too many writes are pending.
     package mutating func write(
-        _ write: PendingWrite, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ write: PendingWrite, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let (owners, level) = (write.coordinator.owners, write.coordinator.level)
         if let quorumFailure = QuorumFailure.ifUnavailable(
             owners: owners, rule: write.coordinator.rule, level: level,
             local: write.coordinator.local, isLive: { context.isReachable($0) })
         {
-            return finish(write, with: .failed(quorumFailure), &context)
+            return finish(write, with: .failed(quorumFailure), context)
         }
         context.reportReads(beforeWriting: write.record.count)
         guard generalPath.hasCapacity(for: write.record.count, context.limits) else {
             context.metrics.overloaded += 1
-            return finish(write, with: .failed(context.tooManyPending(owners, level)), &context)
+            return finish(write, with: .failed(context.tooManyPending(owners, level)), context)
         }
         let id = context.nextID()
         generalPath.insert(write, id)
         context.timers.add(.write(id), due: context.now.instant + context.timeouts.retry)
-        send(id, to: owners, isFirst: true, &context, &replica)
+        send(id, to: owners, isFirst: true, context, replica)
     }
 
     /// Sends the current attempt to `owners`, and handles the results that are known immediately:
     /// the local replica's reply, and unreachable replicas.
     mutating func send(
-        _ id: UInt64, to owners: [NodeID], isFirst: Bool, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, to owners: [NodeID], isFirst: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let write = generalPath[id] else { return }
         let outer =
@@ -145,11 +145,11 @@ package struct WritePath: ~Copyable {
         if owners.contains(context.id), !write.coordinator.isLocalWriteDeferred {
             let wasBlocked = !isFirst && write.coordinator.promised.contains(context.id)
             let reply =
-                wasBlocked ? replica.mergeOwn(write, &context) : replica.merge(write, &context)
+                wasBlocked ? replica.mergeOwn(write, context) : replica.merge(write, context)
             replies.append((context.id, reply))
         }
         for (owner, reply) in replies {
-            handleWriteReply(reply, of: id, from: owner, &context, &replica)
+            handleWriteReply(reply, of: id, from: owner, context, replica)
         }
     }
 
@@ -160,9 +160,9 @@ package struct WritePath: ~Copyable {
     @discardableResult
     package mutating func handleWriteReply(
         _ reply: WriteCoordinator.Reply, of id: UInt64, from owner: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
-        if let index = fastPath.index(of: id) { fallBack(index, &context) }
+        if let index = fastPath.index(of: id) { fallBack(index, context) }
         // The replica is in another epoch. The write is sent again when this node adopts that
         // epoch, or after the retry interval if the replica is behind (rule M1).
         if case .notOwner = reply { return generalPath[id] != nil }
@@ -180,11 +180,11 @@ package struct WritePath: ~Copyable {
             return write.coordinator.fail(.conflict)
         }
         guard let step else { return false }
-        if reply.awaitsPromise, step == .wait { scheduleResend(id, &context) }
+        if reply.awaitsPromise, step == .wait { scheduleResend(id, context) }
         if step == .wait {
-            resolveConflict(id, &context, &replica)
+            resolveConflict(id, context, replica)
         } else {
-            proceed(id, step, &context, &replica)
+            proceed(id, step, context, replica)
         }
         return true
     }
@@ -194,7 +194,7 @@ package struct WritePath: ~Copyable {
     /// Promises that end without a write could block it forever, so a write that stays blocked asks
     /// for a fence, after which it has either taken effect or lost. Below QUORUM it first outwaits
     /// the promise, since the fence needs a majority.
-    private mutating func scheduleResend(_ id: UInt64, _ context: inout NodeContext) {
+    private mutating func scheduleResend(_ id: UInt64, _ context: NodeContext) {
         guard let write = generalPath[id], !write.isResendScheduled else { return }
         generalPath.update(id) { ($0.isResendScheduled, $0.resends) = (true, write.resends + 1) }
         let delay = context.quorumRoundTrip * (1 << min(write.resends, 8))
@@ -210,7 +210,7 @@ package struct WritePath: ~Copyable {
     /// Resends a write to the replicas at which a promise blocked it, and checks again for a
     /// conflict. By now the promises may have ended, or a majority may hold a newer write.
     package mutating func handleResendTimer(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let owners = generalPath.update(id) { write in
             write.isResendScheduled = false
@@ -219,34 +219,34 @@ package struct WritePath: ~Copyable {
             return owners
         }
         guard let owners else { return }
-        send(id, to: owners, isFirst: false, &context, &replica)
-        resolveConflict(id, &context, &replica)
+        send(id, to: owners, isFirst: false, context, replica)
+        resolveConflict(id, context, replica)
     }
 
     mutating func proceed(
-        _ id: UInt64, _ step: WriteCoordinator.Step, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, _ step: WriteCoordinator.Step, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         switch step {
         case .wait: break
         case .storeLocally:
             guard let write = generalPath[id] else { break }
-            let reply = replica.mergeOwn(write, &context)
-            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+            let reply = replica.mergeOwn(write, context)
+            handleWriteReply(reply, of: id, from: context.id, context, replica)
             return
         case .finish(let outcome):
             guard let write = generalPath[id], !write.hasReplied else { break }
             _ = generalPath.update(id) { $0.hasReplied = true }
-            finish(write, with: outcome, &context)
+            finish(write, with: outcome, context)
         }
-        retireIfDone(id, &context, &replica)
+        retireIfDone(id, context, replica)
     }
 
     /// Stops tracking a write whose outcome has been reported, unless it is worth waiting for the
     /// remaining replicas. Waiting continues only while one of them is reachable and not
     /// overloaded, and at most half of the capacity for pending writes is in use.
     private mutating func retireIfDone(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let write = generalPath[id], write.hasReplied else { return }
         let missing = write.coordinator.missing
@@ -254,21 +254,21 @@ package struct WritePath: ~Copyable {
         if missing.allSatisfy({ !context.isReachable($0) || overloaded.contains($0) })
             || generalPath.isHalfFull(context.limits)
         {
-            retire(id, &context, &replica)
+            retire(id, context, replica)
         }
     }
 
     /// Handles a write's retry timer: resends the record to the replicas that have not acknowledged
     /// it, which is idempotent. At the deadline, the write fails and is retired.
     package mutating func handleTimer(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let write = generalPath[id] else { return }
         if write.deadline <= context.now.instant {
             if let step = generalPath.update(id, { $0.coordinator.fail() }) {
-                proceed(id, step, &context, &replica)
+                proceed(id, step, context, replica)
             }
-            return retire(id, &context, &replica)
+            return retire(id, context, replica)
         }
         let interval = context.timeouts.retry
         context.timers.add(.write(id), due: min(write.deadline, context.now.instant + interval))
@@ -279,16 +279,16 @@ package struct WritePath: ~Copyable {
             context.recordTimeout(of: owner)
         }
         let waiting = missing.filter { !context.peers.isBlocked($0) && !context.isBacklogged($0) }
-        send(id, to: waiting, isFirst: false, &context, &replica)
+        send(id, to: waiting, isFirst: false, context, replica)
     }
 
     /// Handles a broken connection to a replica, whose outstanding replies will never arrive.
     package mutating func linkDown(
-        _ owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in generalPath.ids where generalPath[id]?.coordinator.owners.contains(owner) == true
         {
-            handleWriteReply(.lost, of: id, from: owner, &context, &replica)
+            handleWriteReply(.lost, of: id, from: owner, context, replica)
         }
     }
 
@@ -296,13 +296,13 @@ package struct WritePath: ~Copyable {
     /// (rule H1). If no replica is known to hold the write, a hint would apply a write that was
     /// reported as failed, so the partition is marked for anti-entropy instead.
     private mutating func retire(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let write = generalPath.remove(id) else { return }
         // This node was paused while the other replicas accepted the write. No other node has a
         // hint for it, so store the record now.
         if write.coordinator.isLocalWritePending,
-            replica.merge(write, &context) != .accepted
+            replica.merge(write, context) != .accepted
         {
             replica.markBehind(write.partition, context)
         }
@@ -311,13 +311,13 @@ package struct WritePath: ~Copyable {
             for owner in missing { context.markDirty(write.partition, at: owner) }
             return
         }
-        context.events.append(.writeMissed(write, by: missing))
+        context.emit(.writeMissed(write, by: missing))
     }
 }
 
 extension PendingWrite {
-    var key: Key {
-        record.withUnsafeBytes { Key(Array(RecordView(start: $0.baseAddress!).key)) }
+    var key: GrepvineKey {
+        record.withUnsafeBytes { GrepvineKey(Array(RecordView(start: $0.baseAddress!).key)) }
     }
 }
 
@@ -327,13 +327,13 @@ extension WritePath {
     /// without waiting for unresponsive replicas. The local store decides if it can; otherwise a
     /// quorum read does. A write that needs no such decision is passed to `retireIfDone`.
     private mutating func resolveConflict(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let write = generalPath[id], write.coordinator.needsQuorumRead else {
-            return retireIfDone(id, &context, &replica)
+            return retireIfDone(id, context, replica)
         }
-        if let reply = localReply(to: write, context, &replica) {
-            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+        if let reply = localReply(to: write, context, replica) {
+            handleWriteReply(reply, of: id, from: context.id, context, replica)
         } else if !write.isReadingOutcome {
             _ = generalPath.update(id) { $0.isReadingOutcome = true }
             context.read(
@@ -347,7 +347,7 @@ extension WritePath {
     /// replicas accept it: an ack if read repair already stored it, or a rejection if it is now too
     /// old. Nil if the outcome is still open or the write is not deferred.
     private func localReply(
-        to write: PendingWrite, _ context: borrowing NodeContext, _ replica: inout LocalReplica
+        to write: PendingWrite, _ context: NodeContext, _ replica: LocalReplica
     ) -> WriteCoordinator.Reply? {
         guard write.coordinator.isLocalWriteDeferred else { return nil }
         let (version, hash) = (write.coordinator.version, replica.store.hash(of: write.key))
@@ -374,8 +374,8 @@ extension WritePath {
     /// Handles the quorum read that `resolveConflict` started. If the outcome is still undecided,
     /// the write is resent.
     package mutating func handleConflictRead(
-        _ outcome: ReadCoordinator.Outcome, of id: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ outcome: ReadCoordinator.Outcome, of id: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let write = generalPath[id] else { return }
         _ = generalPath.update(id) { $0.isReadingOutcome = false }
@@ -389,22 +389,22 @@ extension WritePath {
             }
         if write.coordinator.isLocalWriteDeferred, let current {
             _ = replica.merge(
-                current.encoded(), expected: current.version, admission: .repair, &context)
+                current.encoded(), expected: current.version, admission: .repair, context)
         }
-        if let reply = localReply(to: write, context, &replica) {
-            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+        if let reply = localReply(to: write, context, replica) {
+            handleWriteReply(reply, of: id, from: context.id, context, replica)
             return
         }
         let step = outcome.version.flatMap { current in
             generalPath.update(id) { $0.coordinator.receiveQuorumRead(current) }
         }
-        if let step, step != .wait { return proceed(id, step, &context, &replica) }
+        if let step, step != .wait { return proceed(id, step, context, replica) }
         // The local replica replies at once, and a read can fail at once. Only the timer may start
         // the next read, or the two would alternate without end.
         _ = generalPath.update(id) { $0.isReadingOutcome = true }
-        send(id, to: write.coordinator.recovering, isFirst: false, &context, &replica)
+        send(id, to: write.coordinator.recovering, isFirst: false, context, replica)
         _ = generalPath.update(id) { $0.isReadingOutcome = false }
-        scheduleResend(id, &context)
+        scheduleResend(id, context)
     }
 
 }
@@ -413,35 +413,35 @@ extension WritePath {
 extension WritePath {
     /// Moves the fast-path writes of these partitions to the general path. Call it before the new
     /// topology is adopted, because the fast path tallies acknowledgements by owner position.
-    package mutating func fallBack(in changed: PartitionSet, _ context: inout NodeContext) {
+    package mutating func fallBack(in changed: PartitionSet, _ context: NodeContext) {
         for id in fastPath.ids(where: { changed.contains($0.hash.partition) }) {
-            if let index = fastPath.index(of: id) { fallBack(index, &context) }
+            if let index = fastPath.index(of: id) { fallBack(index, context) }
         }
     }
 
     /// Sends the unfinished writes of these partitions to their new owners, under the same version.
     package mutating func reroute(
-        _ changed: PartitionSet, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in generalPath.ids {
             guard let write = generalPath[id], changed.contains(write.partition) else { continue }
             if write.hasReplied {
-                retire(id, &context, &replica)
+                retire(id, context, replica)
             } else if write.isRepair {
                 // The read that waits for this repair starts again.
                 if let step = generalPath.update(id, { $0.coordinator.fail(.notOwner) }) {
-                    proceed(id, step, &context, &replica)
+                    proceed(id, step, context, replica)
                 }
                 _ = generalPath.remove(id)
             } else {
-                restart(id, &context, &replica)
+                restart(id, context, replica)
             }
         }
     }
 
     /// Restarts a write under a new attempt ID, so that replies from the old epoch are ignored.
     private mutating func restart(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var write = generalPath.remove(id) else { return }
         let owners = context.topology?.owners(of: write.partition) ?? []
@@ -454,7 +454,7 @@ extension WritePath {
         generalPath.insert(write, attempt)
         let due = min(write.deadline, context.now.instant + context.timeouts.retry)
         context.timers.add(.write(attempt), due: due)
-        send(attempt, to: owners, isFirst: false, &context, &replica)
+        send(attempt, to: owners, isFirst: false, context, replica)
     }
 }
 
@@ -471,10 +471,10 @@ struct MissedRecords {
     }
 
     /// Emits the records. It must be called before the peer table or the topology can change.
-    mutating func handOff(_ context: inout NodeContext) {
+    mutating func handOff(_ context: NodeContext) {
         guard !peers.isEmpty else { return }
         for (index, records) in peers {
-            context.events.append(.writesMissed(records, by: context.peers.all[index].id))
+            context.emit(.writesMissed(records, by: context.peers.all[index].id))
         }
         peers.removeAll(keepingCapacity: true)
     }
@@ -485,7 +485,7 @@ struct MissedRecords {
 extension WritePath {
     /// Retires a write once its outcome is reported and no acknowledgement is outstanding.
     @inline(__always)
-    private mutating func retireIfFinished(_ index: Int, _ context: borrowing NodeContext) {
+    private mutating func retireIfFinished(_ index: Int, _ context: NodeContext) {
         guard fastPath[index].isFinished else { return }
         if fastPath[index].hasSkippedOwners { collectHints(of: index, context) }
         fastPath.finish(at: index)
@@ -493,8 +493,7 @@ extension WritePath {
 
     /// Retires a write whose outcome is reported if all replicas that lack it are lagging. Returns
     /// false if the write must wait on.
-    mutating func retireIfOnlyLaggingRemain(_ index: Int, _ context: borrowing NodeContext) -> Bool
-    {
+    mutating func retireIfOnlyLaggingRemain(_ index: Int, _ context: NodeContext) -> Bool {
         let write = fastPath[index]
         guard write.hasReplied else { return false }
         for rotation in 0..<write.owners {
@@ -508,7 +507,7 @@ extension WritePath {
     }
 
     /// Keeps the writes that wait only for lagging replicas from filling the fast path's queue.
-    private mutating func retireBacklog(_ context: borrowing NodeContext) {
+    private mutating func retireBacklog(_ context: NodeContext) {
         while fastPath.count > context.limits.maxPendingOperations / 8
             || fastPath.bytes > context.limits.maxPeerOutputBytes / 8
         {
@@ -518,7 +517,7 @@ extension WritePath {
         }
     }
 
-    private mutating func collectHints(of index: Int, _ context: borrowing NodeContext) {
+    private mutating func collectHints(of index: Int, _ context: NodeContext) {
         let record = RecordView(start: fastPath.start(of: index))
         for rotation in 0..<fastPath[index].owners {
             let owner = context.routes.owner(rotation, of: record.partition)
@@ -531,9 +530,9 @@ extension WritePath {
 /// Paxos phase 2.
 extension WritePath {
     package mutating func write(
-        _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ request: AcceptRequest, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        if begin(request, &context, &replica) { return }
+        if begin(request, context, replica) { return }
         let record = request.record
         let partition = Partition(of: record.key)
         let owners = context.topology?.owners(of: partition) ?? []
@@ -548,13 +547,13 @@ extension WritePath {
                 startedAt: context.now.instant, ballot: record.version,
                 forwardedReplies: request.replies, admission: request.admission,
                 reservedOn: request.reservedOn),
-            &context, &replica)
+            context, replica)
     }
 
     /// Starts phase 2 on the fast path. Returns false, without side effects, if it must take the
     /// general path.
     private mutating func begin(
-        _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ request: AcceptRequest, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard request.level == .quorum, request.reservedOn.isEmpty,
             request.replies.count <= Self.maxFastPathValueSize
@@ -569,21 +568,21 @@ extension WritePath {
                     source, hash, .none, until: end, usesFastReply: false,
                     accept: AcceptBatchMessage.Suffix(request.admission, replies: replies),
                     delta: delta.map { ($0, request.deltaBase) },
-                    defersLocalWrite: request.isSingleRecord, &context)
+                    defersLocalWrite: request.isSingleRecord, context)
             }
         }
         guard hasBegun else { return false }
         let index = fastPath.indices.upperBound - 1
         fastPath[index].role = .accept(purpose: purposes.insert(request.purpose))
-        if !request.isSingleRecord { storeLocally(index, &context, &replica) }
+        if !request.isSingleRecord { storeLocally(index, context, replica) }
         return true
     }
 
     /// Returns the difference between a value and the local record under the key `base`, if that is
     /// worth sending instead of the value (docs/design/data-types.md).
     private static func delta(
-        _ value: UnsafeRawBufferPointer, against base: Key, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ value: UnsafeRawBufferPointer, against base: GrepvineKey, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> ValueDelta? {
         guard value.count >= context.limits.minDeltaSize, context.routes.maxOwnerCount > 1,
             let stored = replica.store.find(base), !stored.isTombstone, !stored.isStub,
@@ -596,29 +595,29 @@ extension WritePath {
 
     /// Sends the complete record to a replica that lacked the base of its delta.
     package mutating func resend(
-        _ id: UInt64, to owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, to owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        if let index = fastPath.index(of: id) { fallBack(index, &context) }
+        if let index = fastPath.index(of: id) { fallBack(index, context) }
         let isDue = generalPath.update(id) { write in
             guard context.now.instant < write.deadline, write.coordinator.missing.contains(owner)
             else { return false }
             write.startedAt = nil
             return true
         }
-        if isDue == true { send(id, to: [owner], isFirst: false, &context, &replica) }
+        if isDue == true { send(id, to: [owner], isFirst: false, context, replica) }
     }
 
     /// Stores a write in the local replica, if this node is an owner, before the others reply.
     private mutating func storeLocally(
-        _ index: Int, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ index: Int, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let write = fastPath[index]
         let partition = write.hash.partition
         guard context.isOwner(of: partition) else { return }
-        let reply = replica.merge(RecordView(start: fastPath.start(of: index)), of: write, &context)
+        let reply = replica.merge(RecordView(start: fastPath.start(of: index)), of: write, context)
         guard case .accepted = reply else {
             let id = fastPath.id(at: index)
-            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+            handleWriteReply(reply, of: id, from: context.id, context, replica)
             return
         }
         // There is another owner, so this acknowledgement is not a quorum.
@@ -627,19 +626,19 @@ extension WritePath {
     }
 
     /// Reports that a fast-path write has reached its quorum.
-    mutating func report(_ write: PendingFastWrite, _ context: inout NodeContext) {
+    mutating func report(_ write: PendingFastWrite, _ context: NodeContext) {
         guard case .accept(let index) = write.role else {
             context.metrics.writes += 1
-            let receipt = WriteReceipt(
+            let receipt = GrepvineWriteReceipt(
                 version: write.version, acks: write.requiredAcks, owners: write.owners)
             return context.reply(.written(receipt), to: write.request)
         }
         switch purposes.take(index) {
         case nil, .cleanup: break
-        case .atomic(let queue): context.events.append(.roundAccepted(queue))
+        case .atomic(let queue): context.emit(.roundAccepted(queue))
         case let purpose?:
             let outcome = WriteCoordinator.Outcome.written(write.version, acks: write.requiredAcks)
-            context.events.append(.writeFinished(purpose, write.hash.partition, outcome))
+            context.emit(.writeFinished(purpose, write.hash.partition, outcome))
         }
     }
 
@@ -650,20 +649,21 @@ extension WritePath {
         guard !write.hasReplied else { return .cleanup }
         if case .accept(let index) = write.role { return purposes.take(index) ?? .cleanup }
         return .client(
-            ClientWrite(write.request, Key(Array(record.key)), .quorum, until: write.deadline))
+            ClientWrite(
+                write.request, GrepvineKey(Array(record.key)), .quorum, until: write.deadline))
     }
 }
 
 extension LocalReplica {
     /// Merges the record of a fast-path write that this node coordinates.
     @inline(__always)
-    mutating func merge(
-        _ record: RecordView, of write: PendingFastWrite, _ context: inout NodeContext
+    func merge(
+        _ record: RecordView, of write: PendingFastWrite, _ context: NodeContext
     ) -> WriteCoordinator.Reply {
         switch write.role {
-        case .set: mergeOwn(record, write.hash, &context)
+        case .set: mergeOwn(record, write.hash, context)
         case .accept:
-            accept(record, write.hash, AcceptBatchMessage.Suffix(after: record).admission, &context)
+            accept(record, write.hash, AcceptBatchMessage.Suffix(after: record).admission, context)
         }
     }
 }
@@ -695,12 +695,13 @@ extension WritePath {
     /// without side effects, if the write must take the general path.
     package mutating func begin(
         setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
-        contentType: ContentType = .bytes, expiry: WallTime?, level: Consistency?, _ id: RequestID,
-        _ context: inout NodeContext
+        contentType: GrepvineContentType = .bytes, expiry: GrepvineTime?,
+        level: GrepvineConsistency?, _ id: RequestID,
+        _ context: NodeContext
     ) -> Bool {
         guard (level ?? context.configuration.writeConsistency) == .quorum,
             context.time.canAssignVersions,
-            Key.isValid(key), value.count <= context.limits.maxValueSize
+            GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize
         else { return false }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
@@ -709,7 +710,7 @@ extension WritePath {
             key: key, version: .zero, kind: .value, expiry: expiry, contentType: contentType,
             partition: hash.partition, value: value)
         let end = context.operationDeadline
-        guard begin(source, hash, id, until: end, usesFastReply: true, &context) else {
+        guard begin(source, hash, id, until: end, usesFastReply: true, context) else {
             return false
         }
         context.replies.order.markBusy(id.keyOrderTicket)
@@ -720,11 +721,12 @@ extension WritePath {
     /// Starts a decoded write request on the fast path. Returns false if it must take the general
     /// path.
     package mutating func begin(
-        setting key: Key, _ value: [UInt8], _ contentType: ContentType, _ expiration: Expiration,
-        _ id: RequestID, until end: Instant, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        setting key: GrepvineKey, _ value: [UInt8], _ contentType: GrepvineContentType,
+        _ expiration: GrepvineExpiration,
+        _ id: RequestID, until end: Instant, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
-        var expiry: WallTime?
+        var expiry: GrepvineTime?
         var ttl: Duration?
         switch expiration {
         case .never: break
@@ -740,7 +742,7 @@ extension WritePath {
                     key: key, version: .zero, kind: .value, expiry: expiry,
                     contentType: contentType, partition: partition, value: value)
                 let hash = replica.store.hash(of: key, partition: partition)
-                return begin(source, hash, id, ttl: ttl, until: end, usesFastReply: false, &context)
+                return begin(source, hash, id, ttl: ttl, until: end, usesFastReply: false, context)
             }
         }
     }
@@ -753,8 +755,8 @@ extension WritePath {
     mutating func begin(
         _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, ttl: Duration? = nil,
         until end: Instant, usesFastReply: Bool, accept: AcceptBatchMessage.Suffix? = nil,
-        delta: (value: ValueDelta, base: Key)? = nil, defersLocalWrite: Bool = true,
-        _ context: inout NodeContext
+        delta: (value: ValueDelta, base: GrepvineKey)? = nil, defersLocalWrite: Bool = true,
+        _ context: NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard owners > 0, owners <= UInt16.bitWidth, context.configuration.limits.allowsFastPath,
@@ -818,7 +820,7 @@ extension WritePath {
     @inline(__always)
     private func skippedOwners(
         of partition: Partition, others: Int, isAccept: Bool,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> UInt16? {
         var skipped: UInt16 = 0
         for rotation in 0..<others {
@@ -832,14 +834,14 @@ extension WritePath {
         // A coordinator that is not an owner must run a SET as a round (rule W7).
         let owners = context.routes.ownerCount(of: partition)
         return (others < owners || isAccept)
-            && owners - skipped.nonzeroBitCount >= Consistency.quorum.required(of: owners)
+            && owners - skipped.nonzeroBitCount >= GrepvineConsistency.quorum.required(of: owners)
             ? skipped : nil
     }
 
     /// Handles a replica's batch of write acknowledgements. Returns false if the body is malformed.
     package mutating func handleWriteBatchReply(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard body.count % 8 == 0 else { return false }
         let peer = context.peers.position(of: owner)
@@ -848,28 +850,28 @@ extension WritePath {
         for offset in stride(from: 0, to: body.count, by: 8) {
             let id = body.word(at: offset)
             guard let index = fastPath.index(of: id) else {
-                handleWriteReply(.accepted, of: id, from: owner, &context, &replica)
+                handleWriteReply(.accepted, of: id, from: owner, context, replica)
                 continue
             }
             let write = fastPath[index]
             // Do not count an acknowledgement after the deadline: this node may have been paused,
             // and the replica may have lost its data since.
             guard context.now.instant < write.deadline else {
-                handleWriteReply(.accepted, of: id, from: owner, &context, &replica)
+                handleWriteReply(.accepted, of: id, from: owner, context, replica)
                 continue
             }
             if offset == 0 {
                 context.recordReply(from: owner, after: context.now.instant - write.startedAt)
             }
-            guard let peer, recordAck(peer, for: index, &context) else { continue }
+            guard let peer, recordAck(peer, for: index, context) else { continue }
             complete.append(id, RecordStore.Prefetch(write.hash, for: .write))
         }
         for index in complete.indices {
             let id = complete.item(index, in: replica.store).id
-            finish(id, &context, &replica)
+            finish(id, context, replica)
         }
         retireBacklog(context)
-        missed.handOff(&context)
+        missed.handOff(context)
         return true
     }
 
@@ -877,7 +879,7 @@ extension WritePath {
     /// record to finish the write.
     ///
     /// - Parameter peer: The replica's index in the peer table.
-    private mutating func recordAck(_ peer: Int, for index: Int, _ context: inout NodeContext)
+    private mutating func recordAck(_ peer: Int, for index: Int, _ context: NodeContext)
         -> Bool
     {
         let partition = fastPath[index].hash.partition
@@ -892,16 +894,16 @@ extension WritePath {
     /// Stores the record locally if this node is an owner, and replies to the client. Falls back to
     /// the general path if the local replica rejects the record.
     private mutating func finish(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let index = fastPath.index(of: id) else { return }
         let write = fastPath[index]
         if write.isLocalOwner {
             let record = RecordView(start: fastPath.start(of: index))
-            let reply = replica.merge(record, of: write, &context)
+            let reply = replica.merge(record, of: write, context)
             guard case .accepted = reply else {
-                fallBack(index, isLocalWriteDeferred: false, &context)
-                handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+                fallBack(index, isLocalWriteDeferred: false, context)
+                handleWriteReply(reply, of: id, from: context.id, context, replica)
                 return
             }
         }
@@ -909,7 +911,7 @@ extension WritePath {
             context.metrics.writes += 1
             context.replies.add(fastPath: .ok, to: write.request, wrote: write.version)
         } else {
-            report(write, &context)
+            report(write, context)
         }
         fastPath[index].markReplied()
         retireIfFinished(index, context)
@@ -920,7 +922,7 @@ extension WritePath {
     ///
     /// - Parameter isLocalWriteDeferred: False if the local write has already been attempted.
     mutating func fallBack(
-        _ index: Int, isLocalWriteDeferred: Bool = true, _ context: inout NodeContext
+        _ index: Int, isLocalWriteDeferred: Bool = true, _ context: NodeContext
     ) {
         let write = fastPath[index]
         let owners = context.topology?.owners(of: write.hash.partition) ?? []
@@ -951,21 +953,21 @@ extension WritePath {
 
     /// Moves writes that have waited for the retry interval to the general path, which resends each
     /// of them individually. Those that only lagging replicas lack become hints instead.
-    package mutating func wake(_ context: inout NodeContext) {
+    package mutating func wake(_ context: NodeContext) {
         let cutoff = context.now.instant - context.timeouts.retry
         while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
-            if !retireIfOnlyLaggingRemain(oldest, context) { fallBack(oldest, &context) }
+            if !retireIfOnlyLaggingRemain(oldest, context) { fallBack(oldest, context) }
         }
-        missed.handOff(&context)
+        missed.handOff(context)
     }
 
     /// Moves all fast-path writes to the general path, after a connection failure.
-    package mutating func fallBackAll(_ context: inout NodeContext) {
-        while let oldest = fastPath.oldest { fallBack(oldest, &context) }
+    package mutating func fallBackAll(_ context: NodeContext) {
+        while let oldest = fastPath.oldest { fallBack(oldest, context) }
     }
 
     /// When the oldest fast-path write reaches the retry timeout.
-    package func nextWake(_ context: borrowing NodeContext) -> Instant {
+    package func nextWake(_ context: NodeContext) -> Instant {
         guard let oldest = fastPath.oldest else { return .distantFuture }
         return Instant(
             nanoseconds: fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds)

@@ -35,7 +35,7 @@ struct EvictionRole {
     func lacksReads(at now: Instant) -> Bool { catchUp.map { now < $0.deadline } ?? false }
 
     /// Records that this node may have missed reads and eviction notices until now.
-    mutating func recordAbsence(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+    mutating func recordAbsence(_ store: inout RecordStore, _ context: NodeContext) {
         guard context.evicts, context.routes.maxOwnerCount > 1 else { return }
         catchUp = CatchUp(
             start: HybridTimestamp(context.now.wall), deadline: context.now.instant + Self.timeout)
@@ -44,8 +44,7 @@ struct EvictionRole {
 
     mutating func recordOverflow(of incoming: Partition) { overflowing.insert(incoming) }
 
-    mutating func tick(isInSync: Bool, _ store: inout RecordStore, _ context: borrowing NodeContext)
-    {
+    mutating func tick(isInSync: Bool, _ store: inout RecordStore, _ context: NodeContext) {
         let now = context.now.instant
         if isInSync, let deadline = catchUp?.deadline {
             catchUp?.deadline = min(deadline, now + Self.gracePeriod)
@@ -60,7 +59,7 @@ struct EvictionRole {
     /// this node, it stops deferring before the reserve runs out.
     @inline(never)
     mutating func admit(
-        _ record: RecordView, _ store: inout RecordStore, _ context: borrowing NodeContext
+        _ record: RecordView, _ store: inout RecordStore, _ context: NodeContext
     ) -> WriteAdmission {
         guard let start = catchUp?.start, let capacity = store.maxUsedBytes else {
             return .ordinary
@@ -76,7 +75,7 @@ struct EvictionRole {
             ? .repair : .ordinary
     }
 
-    private mutating func configure(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+    private mutating func configure(_ store: inout RecordStore, _ context: NodeContext) {
         isDeferring = shouldDefer(context)
         guard context.evicts, let topology = context.topology else { return }
         if isDeferring || !store.isEvicting {
@@ -92,12 +91,12 @@ struct EvictionRole {
             owned: owned, deciding: partitions, notifiesOwners: topology.maxOwnersPerPartition > 1)
     }
 
-    private func shouldDefer(_ context: borrowing NodeContext) -> Bool {
+    private func shouldDefer(_ context: NodeContext) -> Bool {
         guard context.evicts, lacksReads(at: context.now.instant) else { return false }
         return context.topology?.members.contains { context.knowsReads($0.id) } ?? false
     }
 
-    private static func isNeededForQuorum(of partition: Partition, _ context: borrowing NodeContext)
+    private static func isNeededForQuorum(of partition: Partition, _ context: NodeContext)
         -> Bool
     {
         guard let topology = context.topology else { return true }

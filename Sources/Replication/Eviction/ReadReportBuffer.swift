@@ -67,7 +67,7 @@ struct ReadReportBuffer {
 extension NodeContext {
     /// Sends the read reports if they are due before a write that this node coordinates or stores.
     @inline(__always)
-    mutating func reportReads(beforeWriting bytes: Int) {
+    func reportReads(beforeWriting bytes: Int) {
         guard !readReports.isEmpty,
             readReports.recordWrite(of: bytes, memoryLimit: configuration.limits.maxMemory)
         else { return }
@@ -76,7 +76,7 @@ extension NodeContext {
 
     /// Sends the read reports, best effort.
     @inline(never)
-    package mutating func reportReads() {
+    package func reportReads() {
         guard !readReports.isEmpty, let topology else { return }
         let reports = readReports.takeReports(from: id, in: topology)
         guard !configuration.plantedBugs.contains(.unreportedReads) else { return }
@@ -91,13 +91,13 @@ extension LocalReplica {
     /// Counts a client's read of a value on all owners, if the cluster evicts. Only one of the
     /// nodes that take part in the read calls this, and that node need not be an owner.
     @inline(__always)
-    func countRead(of key: UnsafeRawBufferPointer, _ context: inout NodeContext) {
+    func countRead(of key: UnsafeRawBufferPointer, _ context: NodeContext) {
         guard context.evicts else { return }
-        countRead(of: key, store.hash(of: key, partition: Slot(of: key.bytes).partition), &context)
+        countRead(of: key, store.hash(of: key, partition: Slot(of: key.bytes).partition), context)
     }
 
     @inline(__always)
-    func countRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: inout NodeContext) {
+    func countRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext) {
         guard context.evicts else { return }
         _ = store.read(key, hash)
         guard !context.isSoleOwner, context.readReports.recordRead(of: key, hash) else { return }
@@ -106,16 +106,16 @@ extension LocalReplica {
 
     /// Counts a client's read if it has found a value. A collection's root stands for its chunks.
     package func countRead(
-        of key: Key, _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext
+        of key: GrepvineKey, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext
     ) {
         guard context.evicts, case .value = outcome, !InternalKey.contains(key.bytes) else {
             return
         }
-        key.bytes.withUnsafeBytes { countRead(of: $0, &context) }
+        key.bytes.withUnsafeBytes { countRead(of: $0, context) }
     }
 
     /// Counts a client's atomic command on an existing value, unless it is a plain write or delete.
-    func countRead(of key: Key, by queued: QueuedCommand, _ context: inout NodeContext) {
+    func countRead(of key: GrepvineKey, by queued: QueuedCommand, _ context: NodeContext) {
         guard context.evicts, queued.command.mutation == nil, !queued.command.isNoOp else { return }
         switch queued.requester {
         case .client, .clients, .peer: break
@@ -123,7 +123,7 @@ extension LocalReplica {
         }
         let hash = store.hash(of: key)
         key.bytes.withUnsafeBytes {
-            if store.find($0, hash)?.isTombstone == false { countRead(of: $0, hash, &context) }
+            if store.find($0, hash)?.isTombstone == false { countRead(of: $0, hash, context) }
         }
     }
 }

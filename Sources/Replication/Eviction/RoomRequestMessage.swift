@@ -37,7 +37,7 @@ extension RoomRequestMessage {
 
 extension LocalReplica {
     /// Asks for room if this node would evict, were it not deferring. Must be called periodically.
-    package func requestRoom(_ context: inout NodeContext) {
+    package func requestRoom(_ context: NodeContext) {
         guard evictionRole.isDeferring, store.evictionMode == .evicting, store.missingBytes > 0,
             let topology = context.topology,
             case let count = topology.partitions(ownedBy: context.id).count, count > 0

@@ -26,7 +26,7 @@ struct BatchItemReader {
         bytes(4).map { Int(UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self))) }
     }
 
-    mutating func version() -> Version? { bytes(16)?.version(at: 0) }
+    mutating func version() -> GrepvineVersion? { bytes(16)?.version(at: 0) }
 
     /// Reads a byte string with a 4-byte length.
     mutating func string() -> UnsafeRawBufferPointer? { count().flatMap { bytes($0) } }

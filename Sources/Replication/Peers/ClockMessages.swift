@@ -37,7 +37,7 @@ package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
 
     package init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count >= Self.size, body.word(at: 8) <= 1 else { return nil }
-        let times = [0, 16].map { WallTime(milliseconds: Int64(bitPattern: body.word(at: $0))) }
+        let times = [0, 16].map { GrepvineTime(milliseconds: Int64(bitPattern: body.word(at: $0))) }
         reading = ClusterTime.ClockReading(
             wall: times[0], clusterTime: body.word(at: 8) == 1 ? times[1] : nil)
         // The bound keeps multiples of the time from overflowing.

@@ -27,7 +27,7 @@ extension ClockSkewMonitor {
     private static let maxPendingRequests = 8
 
     /// Requests the time from all connected peers if the poll interval has elapsed.
-    package mutating func wake(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         guard nextPoll <= context.now.instant else { return }
         nextPoll = context.now.instant + Self.pollInterval
         context.time.members = context.topology?.members.count { $0.state != .joining } ?? 0
@@ -38,34 +38,34 @@ extension ClockSkewMonitor {
             if isStalled(peer, context) {
                 isIgnored = true
                 context.warn("peer-silent", ["member": .text(peer.name)])
-                context.effects.append(.reconnect(peer.id))
+                context.perform(.reconnect(peer.id))
                 pending[peer.id] = nil
             }
-            requestTime(from: peer.id, &context)
+            requestTime(from: peer.id, context)
         }
         context.time.evaluate(at: context.now.instant)
         let members = context.topology?.members.map(\.id) ?? []
         let peers = members.filter { $0 != context.id && context.isReachable($0) }
         context.distance.update(peers: peers, members: members.count)
-        if replica.endWaitForTime(context) { context.events.append(.metadataChanged) }
-        warnAboutSkew(&context)
-        renewBootEpoch(isIgnored: isIgnored, &context)
+        if replica.endWaitForTime(context) { context.emit(.metadataChanged) }
+        warnAboutSkew(context)
+        renewBootEpoch(isIgnored: isIgnored, context)
     }
 
     /// Whether the connection to a peer delivers nothing although gossip reaches the peer, as
     /// behind a proxy that acknowledges bytes but has lost its other side. Requests are counted
     /// instead of seconds, because this node may have been paused itself.
-    private func isStalled(_ peer: PeerState, _ context: borrowing NodeContext) -> Bool {
+    private func isStalled(_ peer: PeerState, _ context: NodeContext) -> Bool {
         pending[peer.id]?.count ?? 0 >= Self.maxPendingRequests && peer.liveness == .alive
             && !context.isDelivering(peer.id)
     }
 
-    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
         pending[peer] = nil
-        requestTime(from: peer, &context)
+        requestTime(from: peer, context)
     }
 
-    mutating func requestTime(from peer: NodeID, _ context: inout NodeContext) {
+    mutating func requestTime(from peer: NodeID, _ context: NodeContext) {
         let requestID = context.nextID()
         pending[peer] =
             (pending[peer] ?? []).suffix(Self.maxPendingRequests - 1) + [
@@ -82,7 +82,7 @@ extension ClockSkewMonitor {
 
     /// Marks the peers that have stopped sending, so that requests avoid them long before gossip
     /// declares them dead (rule S4). While clients are active, a quiet peer is asked early.
-    package mutating func detectSilentPeers(hasRequests: Bool, _ context: inout NodeContext) {
+    package mutating func detectSilentPeers(hasRequests: Bool, _ context: NodeContext) {
         let now = context.now.instant
         if hasRequests { activeUntil = now + .seconds(5) }
         for index in context.peers.all.indices {
@@ -95,14 +95,14 @@ extension ClockSkewMonitor {
             context.peers.all[index].health.isSilent =
                 isQuiet && isUnresponsive(peer, for: limit, now: now)
             if isQuiet, now < activeUntil, pending[peer]?.isEmpty != false {
-                requestTime(from: peer, &context)
+                requestTime(from: peer, context)
             }
         }
     }
 
-    package func onClock(
+    package func handleClock(
         _ request: UInt64, to peer: NodeID, grant: MembershipLease.Grant?,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         var message = ClockReplyMessage(context.time.reading(at: context.now.instant))
         (message.grantsLease, message.nextCouncil) = (grant != nil, grant?.nextCouncil ?? [])
@@ -111,9 +111,9 @@ extension ClockSkewMonitor {
         _ = context.send(message, request, to: peer)
     }
 
-    package mutating func onClockReply(
-        _ message: ClockReplyMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+    package mutating func handleClockReply(
+        _ message: ClockReplyMessage, _ envelope: MessageEnvelope, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let (peer, requestID) = (envelope.sender, envelope.request)
         guard let index = self.pending[peer]?.firstIndex(where: { $0.number == requestID }),
@@ -138,12 +138,12 @@ extension ClockSkewMonitor {
         }
         context.time.recordReading(
             message.reading, of: peer, sentAt: pending.at, at: context.now.instant)
-        if replica.endWaitForTime(context) { context.events.append(.metadataChanged) }
+        if replica.endWaitForTime(context) { context.emit(.metadataChanged) }
     }
 
     /// Logs a warning, at most once a minute, for each member whose clock skew exceeds the
     /// tolerance.
-    private mutating func warnAboutSkew(_ context: inout NodeContext) {
+    private mutating func warnAboutSkew(_ context: NodeContext) {
         guard nextWarning <= context.now.instant, context.time.isKnown else { return }
         var skewed: [(name: String, error: Duration)] = []
         if context.time.skew.exceedsClockTolerance {
@@ -172,7 +172,7 @@ extension ClockSkewMonitor {
 
     /// Replaces a boot epoch that lies too far in the future with the current time. Such an epoch
     /// results from starting with a clock that was days ahead, and peers reject it.
-    private mutating func renewBootEpoch(isIgnored: Bool, _ context: inout NodeContext) {
+    private mutating func renewBootEpoch(isIgnored: Bool, _ context: NodeContext) {
         // By a clock that is days behind, a valid epoch would look as wrong. A node that has not
         // joined cannot check its clock, because peers do not answer a node that they reject.
         var time = context.time
@@ -208,7 +208,7 @@ extension Duration {
 extension ClockSkewMonitor {
     /// A warning about members that gossip reports as alive, but that this node has not heard from
     /// for five seconds and the grace period; nil if there are none.
-    package func connectivityWarning(_ context: borrowing NodeContext) -> String? {
+    package func connectivityWarning(_ context: NodeContext) -> String? {
         let (now, threshold) = (context.now.instant, .seconds(5) + context.gossip.gracePeriod)
         let unreachable = context.peers.all.filter { peer in
             guard peer.liveness == .alive, context.topology?.member(peer.id) != nil else {

@@ -11,11 +11,11 @@ package struct ClusterTime: Sendable {
     /// The time that a member reports to its peers.
     package struct ClockReading: Hashable, Sendable {
         /// The member's wall clock.
-        package var wall: WallTime
+        package var wall: GrepvineTime
         /// The member's estimate of cluster time; nil until it has one.
-        package var clusterTime: WallTime?
+        package var clusterTime: GrepvineTime?
 
-        package init(wall: WallTime, clusterTime: WallTime?) {
+        package init(wall: GrepvineTime, clusterTime: GrepvineTime?) {
             self.wall = wall
             self.clusterTime = clusterTime
         }
@@ -80,8 +80,8 @@ package struct ClusterTime: Sendable {
             ? raw : MonotonicAndWallTime(instant: raw.instant, wall: clusterTime(at: raw.instant))
     }
 
-    private func clusterTime(at instant: Instant) -> WallTime {
-        WallTime(milliseconds: instant.nanoseconds.addingSaturated(offset) / 1_000_000)
+    private func clusterTime(at instant: Instant) -> GrepvineTime {
+        GrepvineTime(milliseconds: instant.nanoseconds.addingSaturated(offset) / 1_000_000)
     }
 
     /// How far the local wall clock is ahead of cluster time.
@@ -100,7 +100,8 @@ package struct ClusterTime: Sendable {
     package func reading(at now: Instant) -> ClockReading {
         let wall = now.nanoseconds.addingSaturated(localOffset) / 1_000_000
         return ClockReading(
-            wall: WallTime(milliseconds: wall), clusterTime: isKnown ? clusterTime(at: now) : nil)
+            wall: GrepvineTime(milliseconds: wall),
+            clusterTime: isKnown ? clusterTime(at: now) : nil)
     }
 
     /// How far a peer's wall clock is ahead of cluster time; nil if there is no recent reading.
@@ -122,7 +123,7 @@ package struct ClusterTime: Sendable {
         guard !isLate || !isKnown && now - startedAt >= Self.confirmationPeriod else { return }
         // The peer read its clock at some time during the round trip. Of a long one, assume the
         // time that best fits the local clock, so that delay alone is never taken for skew.
-        func offset(of wall: WallTime) -> Int64 {
+        func offset(of wall: GrepvineTime) -> Int64 {
             guard isLate else { return Self.offset(wall, sentAt + (now - sentAt) / 2) }
             return min(max(localOffset, Self.offset(wall, now)), Self.offset(wall, sentAt))
         }
@@ -211,7 +212,7 @@ package struct ClusterTime: Sendable {
         left.subtractingSaturated(right).magnitude <= tolerance.wholeNanoseconds.magnitude
     }
 
-    private static func offset(_ wall: WallTime, _ instant: Instant) -> Int64 {
+    private static func offset(_ wall: GrepvineTime, _ instant: Instant) -> Int64 {
         let (nanoseconds, overflow) = wall.milliseconds.multipliedReportingOverflow(by: 1_000_000)
         let time = overflow ? (wall.milliseconds < 0 ? .min : .max) : nanoseconds
         return time.subtractingSaturated(instant.nanoseconds)

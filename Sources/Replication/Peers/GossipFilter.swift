@@ -49,7 +49,7 @@ package enum DatagramRejection: String, CaseIterable, Sendable {
 /// Applies the encryption policy and replay protection to incoming gossip, and counts rejected
 /// datagrams.
 package struct GossipFilter: Sendable {
-    private let encryption: GossipEncryption
+    private let encryption: NodeGossipEncryption
     package private(set) var decrypted: UInt64 = 0
     /// Number of notices received from peers that reject this node's datagrams.
     package private(set) var notices: UInt64 = 0
@@ -62,10 +62,10 @@ package struct GossipFilter: Sendable {
 
     private struct LogKey: Hashable {
         let reason: String
-        let address: Address
+        let address: GrepvineAddress
     }
 
-    package init(_ encryption: GossipEncryption, senders: Int) {
+    package init(_ encryption: NodeGossipEncryption, senders: Int) {
         self.encryption = encryption
         replay = ReplayGuard(capacity: senders)
     }
@@ -103,7 +103,9 @@ package struct GossipFilter: Sendable {
 
     /// Counts a rejection. Returns the number of suppressed log lines if this one should be logged,
     /// otherwise nil.
-    mutating func record(_ rejection: DatagramRejection, from address: Address, now: Instant)
+    mutating func record(
+        _ rejection: DatagramRejection, from address: GrepvineAddress, now: Instant
+    )
         -> Int?
     {
         for (index, known) in DatagramRejection.allCases.enumerated() where known == rejection {
@@ -112,7 +114,9 @@ package struct GossipFilter: Sendable {
         return limiter.admit(LogKey(reason: rejection.rawValue, address: address), now: now)
     }
 
-    mutating func record(_ notice: RejectionNotice, from address: Address, now: Instant) -> Int? {
+    mutating func record(_ notice: RejectionNotice, from address: GrepvineAddress, now: Instant)
+        -> Int?
+    {
         notices += 1
         return limiter.admit(LogKey(reason: "\(notice.reason)", address: address), now: now)
     }
@@ -122,22 +126,22 @@ package struct GossipFilter: Sendable {
 extension GossipFilter {
     /// Whether a datagram that was not decrypted may be passed to the membership protocol.
     package mutating func admits(
-        _ bytes: [UInt8], from address: Address, _ context: inout NodeContext
+        _ bytes: [UInt8], from address: GrepvineAddress, _ context: NodeContext
     )
         -> Bool
     {
         switch GossipDatagramFraming.format(of: bytes[...]) {
         case .notice:
             if let notice = RejectionNotice(bytes[...]) {
-                handleNotice(notice, from: address, &context)
+                handleNotice(notice, from: address, context)
             } else {
-                reject(.malformed, "", from: address, &context)
+                reject(.malformed, "", from: address, context)
             }
         case .encrypted:
             // If this node had a key, the runtime would have tried to decrypt the datagram.
             let detail =
                 "\(address) encrypts its gossip, but this node has no key (--gossip-key-file)"
-            reject(.noKeys, detail, reply: .noKeys, to: bytes.count, from: address, &context)
+            reject(.noKeys, detail, reply: .noKeys, to: bytes.count, from: address, context)
         case .plaintext where encryption == .require,
             .heartbeat where encryption == .require:
             let detail =
@@ -145,7 +149,7 @@ extension GossipFilter {
                 + " (--gossip-encryption)"
             reject(
                 .unencrypted, detail, reply: .encryptionRequired, to: bytes.count, from: address,
-                &context)
+                context)
         default: return true
         }
         return false
@@ -154,11 +158,11 @@ extension GossipFilter {
     /// Decodes a decrypted datagram. Returns nil if it is malformed, replayed or from a previous
     /// boot of its sender.
     package mutating func admit(
-        _ decrypted: DecryptedDatagram, from address: Address, _ context: inout NodeContext
+        _ decrypted: DecryptedDatagram, from address: GrepvineAddress, _ context: NodeContext
     ) -> GossipDatagram? {
         guard let datagram = GossipDatagram(decrypted.body) else {
             reject(
-                .malformed, "malformed encrypted datagram from \(address)", from: address, &context)
+                .malformed, "malformed encrypted datagram from \(address)", from: address, context)
             return nil
         }
         // A duplicate's epoch would make the datagrams of the real member look like a previous
@@ -170,33 +174,33 @@ extension GossipFilter {
         let problem = rejection == .replayed ? "is a replay" : "predates that node's restart"
         let detail =
             "datagram from \(context.name(of: datagram.sender.id)) at \(address) \(problem)"
-        reject(rejection, detail, from: address, &context)
+        reject(rejection, detail, from: address, context)
         return nil
     }
 
-    package mutating func onDecryptionFailure(
-        _ failure: DecryptionFailure, from address: Address, _ context: inout NodeContext
+    package mutating func handleDecryptionFailure(
+        _ failure: DecryptionFailure, from address: GrepvineAddress, _ context: NodeContext
     ) {
         switch failure.reason {
         case .malformed:
-            reject(.malformed, "malformed datagram from \(address)", from: address, &context)
+            reject(.malformed, "malformed datagram from \(address)", from: address, context)
         case .otherCluster(let theirs):
             let detail =
                 "this node belongs to cluster \"\(context.configuration.cluster)\", \(address)"
                 + " belongs to \"\(theirs)\""
             reject(
                 .otherCluster, detail, reply: .otherCluster, to: failure.size, from: address,
-                &context
+                context
             )
         case .unknownKey(let key):
             let detail = "\(address) encrypts with key \(key), which is not in this node's keyring"
             reject(
-                .unknownKey, detail, reply: .unknownKey, to: failure.size, from: address, &context)
+                .unknownKey, detail, reply: .unknownKey, to: failure.size, from: address, context)
         case .forged(let key):
             let detail =
                 "datagram from \(address) failed authentication with key \(key) (forged"
                 + " or corrupt)"
-            reject(.forged, detail, from: address, &context)
+            reject(.forged, detail, from: address, context)
         }
     }
 
@@ -206,7 +210,7 @@ extension GossipFilter {
     private mutating func reject(
         _ rejection: DatagramRejection, _ detail: String, reply: RejectionNotice.Reason? = nil,
         to size: Int = 0,
-        from address: Address, _ context: inout NodeContext
+        from address: GrepvineAddress, _ context: NodeContext
     ) {
         guard let suppressed = record(rejection, from: address, now: context.now.instant)
         else {
@@ -220,11 +224,11 @@ extension GossipFilter {
             ])
         guard let reply else { return }
         let notice = RejectionNotice(cluster: context.configuration.cluster, reason: reply).encoded
-        if notice.count <= size { context.effects.append(.datagram(notice, to: address)) }
+        if notice.count <= size { context.perform(.datagram(notice, to: address)) }
     }
 
     private mutating func handleNotice(
-        _ notice: RejectionNotice, from address: Address, _ context: inout NodeContext
+        _ notice: RejectionNotice, from address: GrepvineAddress, _ context: NodeContext
     ) {
         guard let suppressed = record(notice, from: address, now: context.now.instant) else {
             return
@@ -245,7 +249,7 @@ extension GossipFilter {
     }
 
     /// Logs a rejection by the membership protocol, subject to a rate limit.
-    package mutating func log(_ rejection: GossipRejection, _ context: inout NodeContext) {
+    package mutating func log(_ rejection: GossipRejection, _ context: NodeContext) {
         guard rejectionLogLimiter.admit(rejection, now: context.now.instant) != nil else { return }
         let isDuplicate = if case .duplicateID = rejection { true } else { false }
         context.log(

@@ -23,7 +23,7 @@ package struct PartialFrameMessage: EmptyMessage {
 /// Timeouts that allow for a slow link (rule A4).
 extension NodeContext {
     /// Records that bytes from the peer have arrived which do not complete a frame.
-    package mutating func recordPartialFrame(from peer: NodeID) {
+    package func recordPartialFrame(from peer: NodeID) {
         guard let index = peers.position(of: peer) else { return }
         peers.all[index].lastFrameAt = now.instant
         recordDelivery(at: index)
@@ -32,13 +32,13 @@ extension NodeContext {
         _ = send(PartialFrameMessage(), 0, to: peer)
     }
 
-    package mutating func recordDelivery(at index: Int) {
+    package func recordDelivery(at index: Int) {
         guard !configuration.plantedBugs.contains(.fixedDeadlines) else { return }
         peers.all[index].link.deliversUntil = now.instant + timeouts.retry * 4
     }
 
     /// Records the reply to a request that was sent only once, at `sentAt`.
-    mutating func recordAnswer(from peer: NodeID, sentAt: Instant) {
+    func recordAnswer(from peer: NodeID, sentAt: Instant) {
         guard let index = peers.position(of: peer) else { return }
         peers.all[index].link.answeredUntil = max(peers.all[index].link.answeredUntil, sentAt)
     }

@@ -6,18 +6,18 @@ package import GrepvineTransport
 /// Applies membership changes to the context.
 extension NodeContext {
     /// Stops this node because an older process already uses its node ID (rule S1).
-    package mutating func haltAsDuplicate(of address: Address) {
+    package func haltAsDuplicate(of address: GrepvineAddress) {
         let reason =
             "the name \(configuration.name) is taken: the member at \(address) has the"
             + " same id (\(id)) as this node at \(configuration.address); give each node"
             + " its own --name or --data directory"
         log(.error, "duplicate-id", ["reason": .text(reason)])
-        effects.append(.halt(reason))
+        perform(.halt(reason))
     }
 
     /// Raises the boot epoch above the one that peers remember from a previous boot of this node
     /// (rule S1).
-    package mutating func raiseBootEpoch(above known: UInt64) {
+    package func raiseBootEpoch(above known: UInt64) {
         bootEpoch = known + 1
         clock.update(origin: NodeContext.origin(id, bootEpoch))
         persist()
@@ -25,7 +25,7 @@ extension NodeContext {
         gossip.adopt(bootEpoch: bootEpoch, now: now.instant)
     }
 
-    package mutating func handleMemberEvent(_ event: MemberEvent) {
+    package func handleMemberEvent(_ event: MemberEvent) {
         let fields: KeyValuePairs<String, LogValue> = [
             "member": .text(event.member.name), "id": .of(event.member.id),
             "address": .of(event.member.address),
@@ -41,14 +41,14 @@ extension NodeContext {
         }
         let hasReturned = [.joined, .recovered, .restarted].contains(event.kind)
         if hasReturned, peers[event.member.id]?.isConnected == false {
-            effects.append(.dial(event.member.id))
+            perform(.dial(event.member.id))
         }
     }
 
     /// Rebuilds the peer table with addresses and liveness from gossip. The peers are all members
     /// of the topology and all other nodes that gossip does not consider dead or departed.
-    package mutating func updatePeers() {
-        var wanted: [NodeID: (name: String, address: Address)] = [:]
+    package func updatePeers() {
+        var wanted: [NodeID: (name: String, address: GrepvineAddress)] = [:]
         for member in topology?.members ?? [] where member.id != id {
             wanted[member.id] = (member.name, member.address)
         }
@@ -63,7 +63,7 @@ extension NodeContext {
             }
         }
         for peer in peers.all where peer.isConnected && wanted[peer.id] == nil {
-            events.append(.peerDeleted(peer.id))
+            emit(.peerDeleted(peer.id))
         }
         let ids = wanted.keys.sorted()
         let before = peers.all.map { PeerEndpoint(id: $0.id, address: $0.address) }
@@ -87,7 +87,7 @@ extension NodeContext {
         if before.map(\.id) != ids { rebuildRoutes() }
         for member in gossip.members { peers.recordBootEpoch(member.bootEpoch, of: member.id) }
         let after = peers.all.map { PeerEndpoint(id: $0.id, address: $0.address) }
-        if before != after { effects.append(.peers(after)) }
+        if before != after { perform(.peers(after)) }
     }
 
     private func compresses(to peer: NodeID) -> Bool {
@@ -103,26 +103,26 @@ extension NodeContext {
         }
     }
 
-    package mutating func sendTopology(to peer: NodeID) {
+    package func sendTopology(to peer: NodeID) {
         guard let topology else { return }
         _ = send(TopologyMessage(topology), nextID(), to: peer)
     }
 
     /// Makes a single node respect promises, so that a transaction can span several turns.
-    mutating func suspendSoleOwnership(_ replica: inout LocalReplica) {
+    func suspendSoleOwnership(_ replica: LocalReplica) {
         isSoleOwner = false
         if !replica.store.hasVersionHistory { replica.startHistory(after: clock.latest) }
     }
 
     /// Whether this node is the only member, and no key has a promise, which a sole owner's writes
     /// would bypass.
-    package func mayBecomeSoleOwner(_ replica: borrowing LocalReplica) -> Bool {
+    package func mayBecomeSoleOwner(_ replica: LocalReplica) -> Bool {
         guard !isSoleOwner, replica.promises.isEmpty else { return false }
         return topology?.members.map(\.id) == [id] && !peers.all.contains(where: \.isConnected)
     }
 
     /// Marks a peer as connected. Returns false if it is unknown or was connected already.
-    package mutating func linkUp(_ peer: NodeID, protocolVersion version: UInt16) -> Bool {
+    package func linkUp(_ peer: NodeID, protocolVersion version: UInt16) -> Bool {
         guard let index = peers.position(of: peer), !peers.all[index].isConnected
         else {
             return false
@@ -137,7 +137,7 @@ extension NodeContext {
     }
 
     /// Marks a peer as disconnected and discards its output. Returns whether it was connected.
-    package mutating func linkDown(_ peer: NodeID) -> Bool {
+    package func linkDown(_ peer: NodeID) -> Bool {
         guard let index = peers.position(of: peer) else { return false }
         peers.all[index].isDialingBack = false
         peers.all[index].outbox.removeAll()
@@ -157,7 +157,7 @@ extension NodeContext {
     /// Updates the time of a peer's oldest missed write. Hints carry their age. When they are
     /// dropped in favour of anti-entropy, the time of the previous call remains until the repair is
     /// done.
-    package mutating func updateLag(ofPeer index: Int, oldestHint: Instant?, awaitsRepair: Bool) {
+    package func updateLag(ofPeer index: Int, oldestHint: Instant?, awaitsRepair: Bool) {
         let known = peers.all[index].behindSince ?? now.instant
         peers.all[index].behindSince = awaitsRepair ? min(known, oldestHint ?? known) : oldestHint
     }
@@ -183,7 +183,7 @@ extension NodeContext {
     }
 
     /// Validates the hello of an incoming connection and returns the welcome or the rejection.
-    package mutating func handleHello(
+    package func handleHello(
         _ hello: HandshakeHello, from address: String, isPersistent: Bool
     ) -> Result<HandshakeWelcome, HandshakeError> {
         if let rejection = rejection(of: hello) {
@@ -216,15 +216,15 @@ extension NodeContext {
 
     /// Dials back a peer that has connected, because replies travel over this node's outgoing
     /// connection.
-    private mutating func peerConnected(by peer: NodeID, _ bootEpoch: UInt64) {
+    private func peerConnected(by peer: NodeID, _ bootEpoch: UInt64) {
         if bootEpoch <= gossip.maxBootEpoch { peers.recordBootEpoch(bootEpoch, of: peer) }
-        if bufferReplies(to: peer) { effects.append(.dial(peer)) }
+        if bufferReplies(to: peer) { perform(.dial(peer)) }
     }
 
     /// Keeps the frames for a peer in its outbox until the next connection attempt has ended.
     /// Returns false if the peer is unknown or already connected.
     @discardableResult
-    package mutating func bufferReplies(to peer: NodeID) -> Bool {
+    package func bufferReplies(to peer: NodeID) -> Bool {
         guard let index = peers.position(of: peer), !peers.all[index].isConnected else {
             return false
         }
@@ -256,7 +256,7 @@ extension NodeContext {
         }
         if let peer = hello.node, !peers.isCurrentBoot(hello.bootEpoch, of: peer) {
             return HandshakeRejection(
-                Failure(
+                GrepvineFailure(
                     .badRequest,
                     "handshake rejected: node \(hello.name) is known with a newer boot"
                         + " epoch, at"
@@ -266,7 +266,7 @@ extension NodeContext {
             gossip.isDuplicate(peer, at: address)
         {
             return HandshakeRejection(
-                Failure(
+                GrepvineFailure(
                     .badRequest,
                     "handshake rejected: node \(hello.name) has the same id as the connected member"
                         + " at \(peers[peer.id]?.address.description ?? "another address")"))
@@ -278,11 +278,11 @@ extension NodeContext {
             : "has the same id as node \(configuration.name); give each node its own name or data"
                 + " directory"
         return HandshakeRejection(
-            Failure(.badRequest, "handshake rejected: node \(hello.name) \(reason)"))
+            GrepvineFailure(.badRequest, "handshake rejected: node \(hello.name) \(reason)"))
     }
 
     /// Logs that a peer rejected this node's handshake, with the peer's reason.
-    package mutating func handshakeRejected(by peer: NodeID, _ failure: Failure) {
+    package func handshakeRejected(by peer: NodeID, _ failure: GrepvineFailure) {
         warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
     }
 }

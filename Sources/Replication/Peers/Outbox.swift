@@ -3,29 +3,27 @@ package import GrepvineTransport
 /// Bounded send buffer of encoded frames for one peer (rule W6).
 package final class Outbox {
     private let limit: Int
-    // An outbox is used by one thread, so these properties skip Swift's run-time exclusivity
-    // checks.
-    @exclusivity(unchecked) private var frames = IOBuffer()
+    private var frames = IOBuffer()
     /// Compresses frame bodies; nil if traffic to this peer is not compressed.
-    @exclusivity(unchecked) var compressor: BodyCompressor?
+    var compressor: BodyCompressor?
     /// Set while the node has a current span.
-    @exclusivity(unchecked) var tracer: FrameTracer?
+    var tracer: FrameTracer?
     /// Total size in bytes of the compressed bodies, before and after compression.
     package private(set) var compressed = (before: UInt64(0), after: UInt64(0))
     /// Number of frames and batch items dropped because the buffer was full.
     package private(set) var dropped: UInt64 = 0
 
     /// The last frame, while items can still be added to it, and its start offset.
-    @exclusivity(unchecked) private var openFrame: (header: FrameHeader, mark: Int)?
+    private var openFrame: (header: FrameHeader, mark: Int)?
     /// The batch frames of other kinds that are filled at the same time, one for each kind in use.
-    @exclusivity(unchecked) private var sideFrames: [SideFrame] = []
+    private var sideFrames: [SideFrame] = []
     /// The total size of the side frames that have items, with their headers.
-    @exclusivity(unchecked) private var sideBytes = 0
+    private var sideBytes = 0
 
     /// A batch frame that follows the open frame when that is closed.
     private final class SideFrame {
-        @exclusivity(unchecked) var header: FrameHeader
-        @exclusivity(unchecked) var body = IOBuffer()
+        var header: FrameHeader
+        var body = IOBuffer()
 
         init(_ header: FrameHeader) { self.header = header }
     }
@@ -34,7 +32,7 @@ package final class Outbox {
 
     /// Whether the connection is backed up with unsent data, in which case a retry would only
     /// lengthen the queue.
-    @exclusivity(unchecked) package private(set) var isBlocked = false
+    package private(set) var isBlocked = false
 
     package var isEmpty: Bool { frames.isEmpty }
 

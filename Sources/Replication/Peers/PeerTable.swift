@@ -69,7 +69,7 @@ package struct PeerState {
 
     package let id: NodeID
     package internal(set) var name = ""
-    package internal(set) var address = Address(host: "", port: 0)
+    package internal(set) var address = GrepvineAddress(host: "", port: 0)
     /// Encoded frames waiting for the runtime to send them to the peer.
     package let outbox: Outbox
     /// Whether this node's connection to the peer is established. Never gossiped.
@@ -100,7 +100,7 @@ package struct PeerState {
     package var isInOtherZone = false
     /// Whether the peer has last reported that it is far from every majority.
     package var isDistant = false
-    var liveness = MemberStatus.Liveness.alive
+    var liveness = GrepvineMember.Liveness.alive
     /// Latency and circuit-breaker state of requests to the peer. Never gossiped.
     package var health = PeerHealth()
     /// The latencies of the peer's replies, for the metrics.

@@ -6,7 +6,7 @@ extension LocalReplica {
     package var isPersistent: Bool { store.segmentLog != nil }
 
     /// Whether the replica has every write that it acknowledged. Each checkpoint records this flag.
-    func isComplete(_ context: borrowing NodeContext) -> Bool {
+    func isComplete(_ context: NodeContext) -> Bool {
         guard let topology = context.topology else { return false }
         guard recoveringCount > 0 else { return true }
         // A partition that is still moving here is recovered after every restart in any case.
@@ -18,13 +18,13 @@ extension LocalReplica {
 
     /// Whether the log that this boot started from holds every acknowledged write, as far as the
     /// node and its peers can tell.
-    private func hasIntactLog(_ context: borrowing NodeContext) -> Bool {
+    private func hasIntactLog(_ context: NodeContext) -> Bool {
         persistence.isIntact && !context.progress.isOldCopy
     }
 
     /// Runs the startup steps that were deferred until the cluster time is known. Returns true if
     /// the records loaded from disk were waiting for this and can now be served.
-    mutating func endWaitForTime(_ context: borrowing NodeContext) -> Bool {
+    func endWaitForTime(_ context: NodeContext) -> Bool {
         guard context.time.isKnown else { return false }
         if persistence.lacksHistory { startHistoryAfterRestart(context) }
         defer { partitions.endWaitForTime() }
@@ -35,7 +35,7 @@ extension LocalReplica {
 extension NodeContext {
     /// Treats the data directory as an old copy, which may lack acknowledged writes and votes on
     /// the topology (rule D2). A snapshot of a running node also lacks its unsynced records.
-    package mutating func distrust(_ log: inout PersistedLogContents?, in topology: Topology) {
+    package func distrust(_ log: inout PersistedLogContents?, in topology: Topology) {
         (votes, topologyVerifiedAt) = (nil, nil)
         log?.isIntact = false
         if log?.checkpoint?.wasCleanShutdown == false { log?.mayLackUnsyncedRecords = true }
@@ -64,7 +64,7 @@ extension LocalReplica {
     /// Starts the version history after a restart. A previous boot may have held any version up to
     /// its highest timestamp. If that timestamp was lost, it may be as late as the present, so the
     /// history cannot start until the cluster time is known.
-    mutating func startHistoryAfterRestart(_ context: borrowing NodeContext) {
+    func startHistoryAfterRestart(_ context: NodeContext) {
         if hasIntactLog(context) { return startHistory(after: persistence.restoredClock) }
         setLacksHistory(!context.time.isKnown)
         startHistory(after: context.latestClockOfPreviousBoot)
@@ -76,7 +76,7 @@ extension LocalReplica {
 extension LocalReplica {
     /// Withholds a record from a peer if it may belong to a change that was partly lost. Returns
     /// false if the record must be merged as usual.
-    mutating func withhold(_ record: RecordView, _ hash: KeyHash, _ context: borrowing NodeContext)
+    func withhold(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext)
         -> Bool
     {
         guard record.isChunkTombstone || (!record.isTombstone && record.contentType.isChunked),
@@ -95,7 +95,7 @@ extension LocalReplica {
     ///
     /// - Returns: false if the store is full, in which case the partition goes on recovering.
     @discardableResult
-    mutating func settleWithheldRecords(in partition: Partition, _ context: inout NodeContext)
+    func settleWithheldRecords(in partition: Partition, _ context: NodeContext)
         -> Bool
     {
         // The key of an older record may have been deleted, and its tombstone purged.
@@ -105,10 +105,10 @@ extension LocalReplica {
         guard !partitions.isRecovering(partition) else { return hasSpace }
         let keys = withheld.versions(in: partition)
         for roots in keys where hasSpace && roots[0].record.kind == .value {
-            if let record = replacement(for: roots, &context) { hasSpace = merge(settled: record) }
+            if let record = replacement(for: roots, context) { hasSpace = merge(settled: record) }
         }
         let tombstones = keys.map { $0[0].record }.filter { $0.kind == .tombstone }
-        guard hasSpace, settle(tombstones, in: partition, &context) else {
+        guard hasSpace, settle(tombstones, in: partition, context) else {
             withheld.stop()
             partitions.beginRecovery(of: partition)
             return false
@@ -117,8 +117,8 @@ extension LocalReplica {
         return true
     }
 
-    private mutating func storeCompleteRoots(in partition: Partition) -> Bool {
-        var stored: [Key: Version] = [:]
+    private func storeCompleteRoots(in partition: Partition) -> Bool {
+        var stored: [GrepvineKey: GrepvineVersion] = [:]
         for versions in withheld.versions(in: partition) {
             let root = versions.first { $0.record.kind == .value && hasChunks(of: $0.record) }
             if let root, !merge(settled: root.record) { return false }
@@ -129,11 +129,11 @@ extension LocalReplica {
     }
 
     /// Returns the record to store for a collection whose newest roots still lack chunks.
-    private mutating func replacement(
-        for roots: [WithheldRecords.Entry], _ context: inout NodeContext
+    private func replacement(
+        for roots: [WithheldRecords.Entry], _ context: NodeContext
     ) -> Record? {
         let (newest, partition) = (roots[0].record, Partition(of: roots[0].record.key))
-        let stored = loadRecord(newest.key, partition, &context)
+        let stored = loadRecord(newest.key, partition, context)
         // If a collection from before the power failure has no other version, commands must report
         // the loss.
         if stored == nil, hasSettledChunk(newest) { return newest }
@@ -153,17 +153,16 @@ extension LocalReplica {
 
     /// Deletes the chunks that their root does not list. A listed chunk gets a new version, because
     /// the change that dropped it is lost. Returns false if the store is full.
-    private mutating func settle(
-        _ tombstones: [Record], in partition: Partition, _ context: inout NodeContext
+    private func settle(
+        _ tombstones: [Record], in partition: Partition, _ context: NodeContext
     ) -> Bool {
         let collections = Set(tombstones.compactMap { InternalKey.parseChunk($0.key.bytes)?.0 })
-        var listed: Set<Key> = []
+        var listed: Set<GrepvineKey> = []
         for key in collections.sorted() {
-            listed.formUnion(loadRecord(key, partition, &context)?.chunkKeys ?? [])
+            listed.formUnion(loadRecord(key, partition, context)?.chunkKeys ?? [])
         }
         for var record in tombstones {
-            if listed.contains(record.key), let chunk = loadRecord(record.key, partition, &context)
-            {
+            if listed.contains(record.key), let chunk = loadRecord(record.key, partition, context) {
                 record = chunk
                 record.version = context.clock.nextBallot(at: context.now.wall)
                 context.markDirty(partition)
@@ -174,7 +173,7 @@ extension LocalReplica {
     }
 
     /// Whether a chunk of the root is on no owner, although it was neither deleted nor evicted.
-    private func isLost(_ root: Record, _ context: borrowing NodeContext) -> Bool {
+    private func isLost(_ root: Record, _ context: NodeContext) -> Bool {
         guard context.time.isKnown, withheld.precedesRestart(root.version.clock, at: context.now)
         else { return false }
         // The store refuses the copy of a chunk that it may have evicted, although a peer has it.

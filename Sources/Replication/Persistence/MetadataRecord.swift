@@ -9,13 +9,13 @@ enum MetadataRecord: Hashable {
     case horizon(PurgeHorizonTable.Entry)
     /// A Paxos promise: the replica accepts no version of the key below the ballot until the atomic
     /// command or transaction ends (rule C2).
-    case promise(Version, Key, transaction: CommitRecord.ID?)
+    case promise(GrepvineVersion, GrepvineKey, transaction: CommitRecord.ID?)
     /// The proposer has released its promise without a write.
-    case released(Version, Key)
+    case released(GrepvineVersion, GrepvineKey)
     /// A write has ended the key's promises up to this ballot. Logged only for a locked key.
-    case fulfilled(Version, Key)
+    case fulfilled(GrepvineVersion, GrepvineKey)
     /// The key must be rewritten before it is read (rule C2).
-    case provisional(Key)
+    case provisional(GrepvineKey)
     /// Values were evicted, so repair must not restore older versions from other owners (rule E1).
     case evictions
     /// Replaces `evictions` under `volatile-s3fifo`: no later version is in the eviction history.
@@ -145,10 +145,11 @@ enum MetadataRecord: Hashable {
 }
 
 extension ByteReader {
-    fileprivate mutating func readRestOfKey() -> Key? {
-        guard let bytes = read(count: remaining), (1...Key.maxLength).contains(bytes.count) else {
+    fileprivate mutating func readRestOfKey() -> GrepvineKey? {
+        guard let bytes = read(count: remaining), (1...GrepvineKey.maxLength).contains(bytes.count)
+        else {
             return nil
         }
-        return Key(Array(bytes))
+        return GrepvineKey(Array(bytes))
     }
 }

@@ -6,17 +6,17 @@ private struct LoggedCollections {
     /// A record, and the position in `PersistedLogContents.segments` of the segment that holds it.
     typealias Entry = (record: RecordView, segment: Int)
 
-    private var roots: [Key: [Entry]] = [:]
-    private var chunks: Set<Key> = []
+    private var roots: [GrepvineKey: [Entry]] = [:]
+    private var chunks: Set<GrepvineKey> = []
     private(set) var chunkTombstones: [Entry] = []
 
     mutating func add(_ record: RecordView, in segment: Int) {
         if record.isTombstone {
             if record.isChunkTombstone { chunkTombstones.append((record, segment)) }
         } else if record.contentType.isChunked {
-            roots[Key(Array(record.key)), default: []].append((record, segment))
+            roots[GrepvineKey(Array(record.key)), default: []].append((record, segment))
         } else if record.contentType.isChunk {
-            chunks.insert(Key(Array(record.key)))
+            chunks.insert(GrepvineKey(Array(record.key)))
         }
     }
 

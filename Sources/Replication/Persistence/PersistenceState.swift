@@ -46,7 +46,7 @@ extension PersistenceState {
     mutating func restore(
         _ persisted: PersistedLogContents, _ store: inout RecordStore,
         _ horizons: inout PurgeHorizonTable,
-        _ promises: inout PaxosPromises, _ context: inout NodeContext
+        _ promises: inout PaxosPromises, _ context: NodeContext
     ) {
         var loaded = SegmentRestoreResult()
         let segments = store.adoptDictionaries(from: persisted.segments).map { segment in
@@ -60,7 +60,7 @@ extension PersistenceState {
         for (segment, dead) in segments {
             let outcome = store.adopt(segment, dead: dead)
             for range in outcome.corrupt {
-                logCorruption(segment.serial, range, isExpected: !persisted.isIntact, &context)
+                logCorruption(segment.serial, range, isExpected: !persisted.isIntact, context)
             }
             loaded.formUnion(outcome)
         }
@@ -80,7 +80,7 @@ extension PersistenceState {
             default: break
             }
         }
-        for record in records { restore(record, &store, &horizons, &promises, &context) }
+        for record in records { restore(record, &store, &horizons, &promises, context) }
         if loggedEvictions == .evictions { store.raiseEvictionFloors(upTo: loaded.latest) }
         if case .evictionsUpTo(let end)? = loggedEvictions { store.raiseEvictionFloors(upTo: end) }
         if isIntact { context.progress.trustLog() }
@@ -95,7 +95,7 @@ extension PersistenceState {
         // The memory limit may be lower than in the previous boot. The time is not known yet, so
         // nothing is treated as expired.
         store.reclaimSpilledValues()
-        _ = store.evict(budget: .max, now: WallTime(milliseconds: .min))
+        _ = store.evict(budget: .max, now: GrepvineTime(milliseconds: .min))
         // The stored timestamps were valid when accepted, however far ahead of the clock they are
         // now.
         context.clock.advance(loaded.latest)
@@ -114,7 +114,7 @@ extension PersistenceState {
     /// - Parameter isExpected: the log was already known to be incomplete, as after a machine
     ///   crash.
     private func logCorruption(
-        _ serial: UInt64, _ range: Range<Int>, isExpected: Bool, _ context: inout NodeContext
+        _ serial: UInt64, _ range: Range<Int>, isExpected: Bool, _ context: NodeContext
     ) {
         let hint =
             isExpected
@@ -134,7 +134,7 @@ extension PersistenceState {
     private mutating func restore(
         _ record: MetadataRecord, _ store: inout RecordStore,
         _ horizons: inout PurgeHorizonTable, _ promises: inout PaxosPromises,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         switch record {
         case .horizon(let entry): horizons.restore(entry)
@@ -210,7 +210,7 @@ extension PersistenceState {
     }
 
     /// Appends the clock and the progress markers that have changed to the write-ahead log.
-    mutating func appendProgress(to store: inout RecordStore, _ context: inout NodeContext) {
+    mutating func appendProgress(to store: inout RecordStore, _ context: NodeContext) {
         appendClock(to: &store, context)
         guard let topology = context.topology, topology.maxOwnersPerPartition > 1 else { return }
         let clock = context.clock.latest
@@ -228,8 +228,7 @@ extension PersistenceState {
 
     /// Appends the highest timestamp seen to the write-ahead log, if it is further ahead of the
     /// wall clock than the skew that a restarted node allows for.
-    private mutating func appendClock(to store: inout RecordStore, _ context: borrowing NodeContext)
-    {
+    private mutating func appendClock(to store: inout RecordStore, _ context: NodeContext) {
         let latest = context.clock.latest
         guard store.segmentLog != nil, latest.wall > loggedClock.wall,
             latest.wall - context.now.wall > VersionClock.tolerance,
@@ -271,7 +270,7 @@ extension PersistenceState {
 
     mutating func takeCheckpoint(
         of store: borrowing RecordStore, _ horizons: PurgeHorizonTable, _ promises: PaxosPromises,
-        isComplete: Bool, _ context: borrowing NodeContext
+        isComplete: Bool, _ context: NodeContext
     ) -> Checkpoint {
         var records = horizons.entries.map { MetadataRecord.horizon($0) }
         records += promises.all.map { .promise($0.ballot, $0.key, transaction: $0.transaction) }
@@ -293,11 +292,11 @@ extension PersistenceState {
     /// Called when the checkpoint taken at `metadataSequence` is on disk. Stops tracking the
     /// partition resets that it covers, and reports the FLUSHALL requests that it covers as
     /// persisted.
-    mutating func checkpointWasWritten(_ metadataSequence: UInt64, _ context: inout NodeContext) {
+    mutating func checkpointWasWritten(_ metadataSequence: UInt64, _ context: NodeContext) {
         durableSequence = max(durableSequence, metadataSequence)
         resets = resets.filter { $0.value > metadataSequence }
         for flush in flushes where flush.metadataSequence <= metadataSequence {
-            context.events.append(.flushPersisted(flush.number, for: flush.peer))
+            context.emit(.flushPersisted(flush.number, for: flush.peer))
         }
         flushes.removeAll { $0.metadataSequence <= metadataSequence }
     }

@@ -16,7 +16,7 @@ struct WithheldRecords {
     }
 
     /// The versions of each key, newest first.
-    private var entries: [Partition: [Key: [Entry]]] = [:]
+    private var entries: [Partition: [GrepvineKey: [Entry]]] = [:]
     /// For each partition with roots from the log, the owners whose chunks have been copied.
     private var copiedOwners: [Partition: Set<NodeID>] = [:]
     private var restartedAt = Instant.start
@@ -80,7 +80,7 @@ struct WithheldRecords {
     }
 
     /// The owners that may still have the chunks of a root from this node's log.
-    func uncopiedOwners(of partition: Partition, _ context: borrowing NodeContext) -> [NodeID] {
+    func uncopiedOwners(of partition: Partition, _ context: NodeContext) -> [NodeID] {
         guard let copied = copiedOwners[partition], let topology = context.topology else {
             return []
         }
@@ -91,7 +91,7 @@ struct WithheldRecords {
 
 extension Record {
     /// The keys of the chunks that this record lists, if it is the root of a large collection.
-    var chunkKeys: [Key] {
+    var chunkKeys: [GrepvineKey] {
         guard kind == .value, contentType.isChunked else { return [] }
         return RootRecord.chunkNames(in: value).map { InternalKey.chunk($0, of: key) }
     }

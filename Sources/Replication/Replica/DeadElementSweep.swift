@@ -8,7 +8,7 @@ import GrepvineStorage
 /// ignores their replies, and repeats them until the local replica shows their effect.
 struct DeadElementSweep {
     private struct Candidate {
-        let key: Key
+        let key: GrepvineKey
         var nextCheck = Instant.start
         /// The chunks of a hash that have no expired field. A chunk never changes.
         var cleanChunks: Set<[UInt8]> = []
@@ -18,7 +18,7 @@ struct DeadElementSweep {
         var trimmedChunk: [UInt8]?
     }
 
-    private let cutoff: WallTime
+    private let cutoff: GrepvineTime
     private var cursor: UInt64? = 0
     private var candidates: ArraySlice<Candidate> = []
     /// The work left in the current step, in bytes to parse.
@@ -32,18 +32,18 @@ struct DeadElementSweep {
     private static let cost = (command: 16 << 10, diskRead: 4 << 10)
     private static let retryInterval = Duration.milliseconds(300)
 
-    init(expiredAt cutoff: WallTime) { self.cutoff = cutoff }
+    init(expiredAt cutoff: GrepvineTime) { self.cutoff = cutoff }
 
     var isFinished: Bool { cursor == nil && candidates.isEmpty }
     /// The number of collections that the scan has found, and that may have dead elements.
     var pendingCount: Int { candidates.count }
 
-    mutating func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    mutating func step(_ context: NodeContext, _ replica: LocalReplica) {
         if let start = cursor, candidates.count < Self.recordsPerStep {
-            let types: [ContentType] = [.hash, .chunkedHash, .chunkedStream]
+            let types: [GrepvineContentType] = [.hash, .chunkedHash, .chunkedStream]
             cursor = replica.store.scan(from: start, limit: Self.recordsPerStep) { record in
                 if !record.isTombstone, types.contains(record.contentType) {
-                    candidates.append(Candidate(key: Key(Array(record.key))))
+                    candidates.append(Candidate(key: GrepvineKey(Array(record.key))))
                 }
                 return true
             }
@@ -54,7 +54,7 @@ struct DeadElementSweep {
         for _ in 0..<candidates.count where budget > 0 {
             var candidate = candidates.removeFirst()
             if candidate.nextCheck <= now {
-                if clean(&candidate, &context, replica) {
+                if clean(&candidate, context, replica) {
                     progress += 1
                     continue
                 }
@@ -66,8 +66,8 @@ struct DeadElementSweep {
 
     /// Starts to remove the dead elements of a collection. Returns true if it has none.
     private mutating func clean(
-        _ candidate: inout Candidate, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ candidate: inout Candidate, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         let key = candidate.key
         guard replica.store.find(key)?.isLive(at: cutoff) == true else { return true }
@@ -75,7 +75,7 @@ struct DeadElementSweep {
         switch root.contentType {
         case .hash:
             guard let command = root.removalOfFields(expiredAt: cutoff) else { return true }
-            execute(command, on: key, &context)
+            execute(command, on: key, context)
             return false
         case .chunkedStream:
             // Another chunk was trimmed later, and a capped stream nearly always has one.
@@ -83,7 +83,7 @@ struct DeadElementSweep {
                 return true
             }
             candidate.trimmedChunk = name
-            execute(.removalOfTrimmedEntries, on: key, &context)
+            execute(.removalOfTrimmedEntries, on: key, context)
             return false
         case .chunkedHash:
             let names = RootRecord.chunkNames(in: root.bytes)
@@ -91,7 +91,7 @@ struct DeadElementSweep {
             for name in names where budget > 0 && !candidate.cleanChunks.contains(name) {
                 guard let chunk = read(InternalKey.chunk(name, of: key), replica) else { continue }
                 if let command = chunk.removalOfFields(expiredAt: cutoff) {
-                    execute(command, on: key, &context)
+                    execute(command, on: key, context)
                 } else {
                     candidate.cleanChunks.insert(name)
                 }
@@ -105,14 +105,14 @@ struct DeadElementSweep {
     }
 
     /// Reads a value without delaying its eviction; nil if it is missing or corrupt.
-    private mutating func read(_ key: Key, _ replica: borrowing LocalReplica) -> StoredValue? {
+    private mutating func read(_ key: GrepvineKey, _ replica: LocalReplica) -> StoredValue? {
         guard let stored = replica.store.find(key) else { return nil }
         budget -= stored.originalSize + (stored.isStub ? Self.cost.diskRead : 0)
         return replica.store.original(of: stored).map { StoredValue($0.record) }
     }
 
     private mutating func execute(
-        _ command: AtomicCommand, on key: Key, _ context: inout NodeContext
+        _ command: AtomicCommand, on key: GrepvineKey, _ context: NodeContext
     ) {
         budget -= Self.cost.command
         if context.isSoleOwner || context.time.isKnown { context.execute(command, on: key) }

@@ -4,7 +4,7 @@ package import GrepvineTransport
 
 /// A read or Paxos prepare that a replica has received but not yet answered.
 package struct DeferredRead {
-    let key: Key
+    let key: GrepvineKey
     let prepare: PaxosPrepareMessage?
     package let wantsValue: Bool
     /// The coordinator, which may be this node, and the ID of its read.
@@ -14,7 +14,7 @@ package struct DeferredRead {
     let epoch: UInt64
     let arrivedAt: Instant
     /// The key's promise when the read arrived.
-    let blockedBy: Version
+    let blockedBy: GrepvineVersion
 }
 
 /// The reads that wait for a key's promise to end.
@@ -38,13 +38,15 @@ package struct DeferredReads {
         prepares[hash, default: []].insert(read, at: position)
     }
 
-    mutating func removePrepare(_ ballot: Version, of hash: KeyHash) {
+    mutating func removePrepare(_ ballot: GrepvineVersion, of hash: KeyHash) {
         guard !prepares.isEmpty else { return }
         _ = Self.remove(from: &prepares[hash]) { $0.prepare?.ballot == ballot }
     }
 
     /// Removes the plain reads that waited for another promise than the key's current one.
-    package mutating func removePlainReads(of hash: KeyHash, promised: Version?) -> [DeferredRead] {
+    package mutating func removePlainReads(of hash: KeyHash, promised: GrepvineVersion?)
+        -> [DeferredRead]
+    {
         Self.remove(from: &plain[hash]) { $0.blockedBy != promised }
     }
 
@@ -76,9 +78,9 @@ extension LocalReplica {
 
     /// Queues a read or prepare that must wait for the key's promise to end. Returns false if the
     /// caller must answer it now.
-    mutating func deferRead(
+    func deferRead(
         of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
-        _ request: UInt64, from sender: NodeID, epoch: UInt64, _ context: borrowing NodeContext
+        _ request: UInt64, from sender: NodeID, epoch: UInt64, _ context: NodeContext
     ) -> Bool {
         guard !promises.isEmpty, !context.isSoleOwner else { return false }
         let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
@@ -89,7 +91,7 @@ extension LocalReplica {
             guard promises.isLocked(hash) else { return false }
         }
         let read = DeferredRead(
-            key: Key(Array(key)), prepare: prepare, wantsValue: wantsValue, sender: sender,
+            key: GrepvineKey(Array(key)), prepare: prepare, wantsValue: wantsValue, sender: sender,
             request: request, epoch: epoch, arrivedAt: context.now.instant, blockedBy: promised)
         deferredReads.add(read, hash)
         return true
@@ -107,27 +109,27 @@ extension LocalReplica {
     }
 
     /// Sends another node the key's record, or the rejection of its prepare.
-    mutating func answerRead(
+    func answerRead(
         of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
-        _ request: UInt64, from sender: NodeID, epoch: UInt64, _ context: inout NodeContext
+        _ request: UInt64, from sender: NodeID, epoch: UInt64, _ context: NodeContext
     ) {
         let partition = Slot(of: key.bytes).partition
         guard context.admits(epoch: epoch, for: partition) else {
             _ = context.send(ReadReplyMessage(nil), request, to: sender)
             return
         }
-        if let prepare, !handlePrepare(prepare, on: key, partition, &context) {
+        if let prepare, !handlePrepare(prepare, on: key, partition, context) {
             _ = context.send(PrepareRejectedMessage(), request, to: sender)
             return
         }
-        let reply = replicaRead(key, wantsValue: wantsValue, isPrepare: prepare != nil, &context)
+        let reply = replicaRead(key, wantsValue: wantsValue, isPrepare: prepare != nil, context)
         _ = context.send(.readReply, request, reply.body, to: sender)
     }
 
     /// Handles another node's read or prepare.
-    package mutating func receiveRead(
+    package func receiveRead(
         of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
-        _ envelope: MessageEnvelope, _ context: inout NodeContext
+        _ envelope: MessageEnvelope, _ context: NodeContext
     ) {
         let (request, sender) = (envelope.request, envelope.sender)
         guard
@@ -137,19 +139,19 @@ extension LocalReplica {
         else { return }
         answerRead(
             of: key, prepare: prepare, wantsValue: wantsValue, request, from: sender,
-            epoch: envelope.header.epoch, &context)
+            epoch: envelope.header.epoch, context)
     }
 
-    package mutating func answer(_ read: DeferredRead, _ context: inout NodeContext) {
+    package func answer(_ read: DeferredRead, _ context: NodeContext) {
         read.key.bytes.withUnsafeBytes {
             answerRead(
                 of: $0, prepare: read.prepare, wantsValue: read.wantsValue, read.request,
-                from: read.sender, epoch: read.epoch, &context)
+                from: read.sender, epoch: read.epoch, context)
         }
     }
 
     /// Removes the key's first waiting prepare, if it need not wait any longer.
-    package mutating func takeReadyPrepare(of hash: KeyHash) -> DeferredRead? {
+    package func takeReadyPrepare(of hash: KeyHash) -> DeferredRead? {
         guard let read = deferredReads.firstPrepare(of: hash), let prepare = read.prepare,
             !mustWait(prepare, hash)
         else { return nil }
@@ -159,7 +161,7 @@ extension LocalReplica {
 
     /// Removes the reads that have waited too long. This breaks deadlocks between transactions, and
     /// happens before the senders would suspect this node. A plain read is then sent again.
-    package mutating func takeOverdueReads(_ context: borrowing NodeContext) -> [DeferredRead] {
+    package func takeOverdueReads(_ context: NodeContext) -> [DeferredRead] {
         guard !deferredReads.isEmpty else { return [] }
         // A prepare may be behind the groups of two other nodes, which take three round trips each.
         let retry = context.timeouts.retry

@@ -32,24 +32,24 @@ package struct DirectClientHandler {
     ///   paused.
     package mutating func handle(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after completed: Int,
-        for holder: MemoryHolder, output: inout IOBuffer, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        for holder: MemoryHolder, output: inout IOBuffer, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Progress {
         context.observe(header.clock)
         defer {
             outbox.drain { output.append($0) }
-            replica.sendEvictionNotices(&context)
+            replica.sendEvictionNotices(context)
         }
         switch FrameKind(rawValue: header.kind) {
         case .write:
             guard
                 let reply = replica.replicaWrite(
                     body, epoch: header.epoch, maxValueSize: context.clusterMaxValueSize,
-                    isFromClient: true, &context)
+                    isFromClient: true, context)
             else {
                 return .invalid
             }
-            recordMetrics(reply, &context)
+            recordMetrics(reply, context)
             let header = context.header(
                 of: .writeReply, request: header.requestID, timestamp: context.clockForClients)
             output.appendFrame(header, body: WriteReplyMessage(reply).encoded())
@@ -57,31 +57,31 @@ package struct DirectClientHandler {
         case .read:
             guard let (wantsValue, key) = ReadMessage.decode(body), !InternalKey.contains(key)
             else { return .invalid }
-            if wantsValue, !reserveValue(of: key, for: holder, &context, replica) {
+            if wantsValue, !reserveValue(of: key, for: holder, context, replica) {
                 return .waiting(after: 0)
             }
             read(
                 key, header.requestID, epoch: header.epoch, wantsValue: wantsValue, &output,
-                &context, &replica)
+                context, replica)
             return .done
-        case .writeBatch: return handleWriteBatch(body, epoch: header.epoch, &context, &replica)
+        case .writeBatch: return handleWriteBatch(body, epoch: header.epoch, context, replica)
         case .versionBatch:
             return handleReadBatch(
                 body, epoch: header.epoch, wantingValues: false, after: completed, for: holder,
                 &output,
-                &context, &replica)
+                context, replica)
         case .readBatch:
             return handleReadBatch(
                 body, epoch: header.epoch, wantingValues: true, after: completed, for: holder,
-                &output, &context,
-                &replica)
+                &output, context,
+                replica)
         default: return .invalid
         }
     }
 
     private mutating func handleWriteBatch(
-        _ body: UnsafeRawBufferPointer, epoch: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ body: UnsafeRawBufferPointer, epoch: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Progress {
         var batch = spareBatch.take()
         defer { spareBatch = batch }
@@ -99,8 +99,8 @@ package struct DirectClientHandler {
                 ? .refused(.badRequest)
                 : !context.admitsClient(epoch: epoch, for: hash.partition)
                     ? .notOwner(epoch: context.epoch)
-                    : fits ? replica.mergeRemote(record, hash, &context) : .refused(.tooLarge)
-            recordMetrics(reply, &context)
+                    : fits ? replica.mergeRemote(record, hash, context) : .refused(.tooLarge)
+            recordMetrics(reply, context)
             if case .accepted = reply {
                 outbox.add(
                     context.header(of: .writeBatchReply, timestamp: timestamp), .writeBatchReply, id
@@ -116,7 +116,7 @@ package struct DirectClientHandler {
     private mutating func handleReadBatch(
         _ body: UnsafeRawBufferPointer, epoch: UInt64, wantingValues: Bool, after completed: Int,
         for holder: MemoryHolder,
-        _ output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ output: inout IOBuffer, _ context: NodeContext, _ replica: LocalReplica
     ) -> Progress {
         var batch = spareBatch.take()
         defer { spareBatch = batch }
@@ -131,7 +131,7 @@ package struct DirectClientHandler {
             let (id, hash, key) = batch.item(index, in: replica.store)
             guard !InternalKey.contains(key) else { return .invalid }
             if wantingValues, replica.store.hasLargeRecords,
-                !reserveValue(of: key, for: holder, &context, replica)
+                !reserveValue(of: key, for: holder, context, replica)
             {
                 return .waiting(after: index)
             }
@@ -139,11 +139,11 @@ package struct DirectClientHandler {
                 context.admitsClient(epoch: epoch, for: hash.partition)
                 ? replica.appendBatchedReply(
                     id, key, hash, wantsValue: wantingValues, timestamp: timestamp, to: outbox,
-                    &context) : nil
+                    context) : nil
             if let state {
-                if wantingValues { recordMetrics(state, key, hash, &context, replica) }
+                if wantingValues { recordMetrics(state, key, hash, context, replica) }
             } else {
-                read(key, id, epoch: epoch, wantsValue: wantingValues, &output, &context, &replica)
+                read(key, id, epoch: epoch, wantsValue: wantingValues, &output, context, replica)
             }
         }
         return .done
@@ -151,8 +151,8 @@ package struct DirectClientHandler {
 
     /// Returns whether the value of a key may be sent now. If not, the connection is resumed later.
     private func reserveValue(
-        of key: UnsafeRawBufferPointer, for holder: MemoryHolder, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        of key: UnsafeRawBufferPointer, for holder: MemoryHolder, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard context.budget.isShort else { return true }
         let hash = replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
@@ -165,22 +165,22 @@ package struct DirectClientHandler {
     private func read(
         _ key: UnsafeRawBufferPointer, _ id: UInt64, epoch: UInt64, wantsValue: Bool,
         _ output: inout IOBuffer,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let partition = Slot(of: key.bytes).partition
         let (body, reply) =
             context.admitsClient(epoch: epoch, for: partition)
-            ? replica.replicaRead(key, wantsValue: wantsValue, &context)
+            ? replica.replicaRead(key, wantsValue: wantsValue, context)
             : (ReadReplyMessage(nil).encoded(), nil)
         if wantsValue, let reply {
             let hash = replica.store.hash(of: key, partition: partition)
-            recordMetrics(reply.state, key, hash, &context, replica)
+            recordMetrics(reply.state, key, hash, context, replica)
         }
         let header = context.header(of: .readReply, request: id, timestamp: context.clockForClients)
         output.appendFrame(header, body: body)
     }
 
-    private func recordMetrics(_ reply: WriteCoordinator.Reply, _ context: inout NodeContext) {
+    private func recordMetrics(_ reply: WriteCoordinator.Reply, _ context: NodeContext) {
         context.metrics.requests += 1
         if case .accepted = reply { context.metrics.writes += 1 }
     }
@@ -189,26 +189,26 @@ package struct DirectClientHandler {
     /// counted once.
     private func recordMetrics(
         _ state: ReplicaReadReply.State, _ key: UnsafeRawBufferPointer, _ hash: KeyHash,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         context.countRequest(for: key)
-        guard state == .value else { return replica.countMiss(hash, &context) }
+        guard state == .value else { return replica.countMiss(hash, context) }
         context.metrics.reads.hits += 1
-        replica.countRead(of: key, hash, &context)
+        replica.countRead(of: key, hash, context)
     }
 }
 
 extension NodeContext {
     /// Counts a write that a client sends to all owners towards the hot keys of only one.
     @inline(__always)
-    mutating func sampleDirectWrite(of key: UnsafeRawBufferPointer, in partition: Partition) {
+    func sampleDirectWrite(of key: UnsafeRawBufferPointer, in partition: Partition) {
         if routes.isPreferredOwner(of: partition) { hotKeys.record(key) }
     }
 
     /// Advances the node's clock to a client's timestamp. Returns false if the timestamp is too far
     /// ahead (rule V3).
     @discardableResult
-    package mutating func observe(_ timestamp: UInt64) -> Bool {
+    package func observe(_ timestamp: UInt64) -> Bool {
         clock.observe(HybridTimestamp(rawValue: timestamp), at: now.wall)
     }
 

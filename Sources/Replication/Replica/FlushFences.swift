@@ -23,7 +23,7 @@ package struct FlushFences {
 
     /// Raises or lifts the fence of one flush.
     package mutating func set(
-        isRaised: Bool, _ flushID: UInt64, of coordinator: NodeID, _ context: borrowing NodeContext
+        isRaised: Bool, _ flushID: UInt64, of coordinator: NodeID, _ context: NodeContext
     ) {
         let now = context.now.instant
         fences.removeAll { $0.deadline <= now }

@@ -6,10 +6,10 @@ import GrepvineTransport
 /// Replica reads and writes, served for any coordinator.
 extension LocalReplica {
     /// Decodes, validates and merges a replica write. Returns nil if the message is malformed.
-    package mutating func replicaWrite(
+    package func replicaWrite(
         _ body: UnsafeRawBufferPointer, epoch: UInt64, maxValueSize: Int,
         isFromClient: Bool = false,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> WriteCoordinator.Reply? {
         guard let (message, bytes) = WriteMessage.decode(body),
             let record = RecordView.validated(bytes, checkingCRC: false)
@@ -31,30 +31,30 @@ extension LocalReplica {
             WriteMessage.replies(in: body), of: record.version, now: context.now.instant)
         return merge(
             record, store.hash(of: record), expected: message.expected, ballot: message.ballot,
-            admission: message.admission, isWeak: message.isWeak, &context)
+            admission: message.admission, isWeak: message.isWeak, context)
     }
 
     /// Merges a record whose version was assigned by another node or a client, after checking its
     /// timestamp for clock skew.
-    mutating func mergeRemote(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
+    func mergeRemote(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext)
         -> WriteCoordinator.Reply
     {
         guard context.clock.observe(record.clock, at: context.now.wall) else {
             return .refused(.clockSkew)
         }
-        return merge(record, hash, expected: nil, ballot: nil, &context)
+        return merge(record, hash, expected: nil, ballot: nil, context)
     }
 
     /// Serves a replica read. Returns the encoded reply body and the reply itself, which is nil if
     /// this node does not own the key.
-    mutating func replicaRead(
+    func replicaRead(
         _ key: UnsafeRawBufferPointer, wantsValue: Bool, isPrepare: Bool = false,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> (body: [UInt8], reply: ReplicaReadReply?) {
         let partition = Slot(of: key.bytes).partition
         guard context.isOwner(of: partition) else { return (ReadReplyMessage(nil).encoded(), nil) }
         let hash = store.hash(of: key, partition: partition)
-        let record = wantsValue ? load(key, hash, &context) : store.access(key, hash)
+        let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
         var reply = readReply(key, record, partition, context)
         if !isPrepare, promises.isLocked(hash) { reply.markProvisional() }
         guard wantsValue, let record, reply.isStoredRecord else {
@@ -65,7 +65,7 @@ extension LocalReplica {
 
     /// Returns the version and state of a key on this replica, without its value.
     package func readReply(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ context: borrowing NodeContext
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ context: NodeContext
     ) -> ReplicaReadReply {
         let record = store.access(key, store.hash(of: key, partition: partition))
         return readReply(key, record, partition, context)
@@ -73,7 +73,7 @@ extension LocalReplica {
 
     package func readReply(
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> ReplicaReadReply {
         var reply = storedState(key, record, partition, context)
         if promises.hasProvisionalKeys,
@@ -86,7 +86,7 @@ extension LocalReplica {
 
     private func storedState(
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> ReplicaReadReply {
         let isRecovering = !partitions.countsForQuorum(partition)
         // Report the key as evicted only if the eviction is at least as recent as its tombstone or,
@@ -118,8 +118,8 @@ extension LocalReplica {
     @inline(__always)
     func fastReadReply(
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
-        _ context: borrowing NodeContext
-    ) -> (version: Version, state: ReplicaReadReply.State)? {
+        _ context: NodeContext
+    ) -> (version: GrepvineVersion, state: ReplicaReadReply.State)? {
         // Most reads find a live value and can skip building the full reply.
         if let record, record.isLive(at: context.now.wall), context.time.isKnown,
             partitions.countsForQuorum(partition), !promises.hasProvisionalKeys
@@ -132,27 +132,27 @@ extension LocalReplica {
     }
 
     /// Returns the live value of a key on this replica, which may be stale; nil if there is none.
-    package mutating func localValue(of key: Key, _ context: inout NodeContext) -> StoredValue? {
+    package func localValue(of key: GrepvineKey, _ context: NodeContext) -> StoredValue? {
         let partition = Partition(of: key)
-        guard context.isOwner(of: partition), (1...Key.maxLength).contains(key.bytes.count),
-            let record = loadRecord(key, partition, &context), record.isLive(at: context.now.wall)
+        guard context.isOwner(of: partition), (1...GrepvineKey.maxLength).contains(key.bytes.count),
+            let record = loadRecord(key, partition, context), record.isLive(at: context.now.wall)
         else { return nil }
         return StoredValue(record)
     }
 
     /// The length of the key's value in bytes, or 0 if there is none.
-    package func valueLength(of key: Key, _ partition: Partition) -> Int {
+    package func valueLength(of key: GrepvineKey, _ partition: Partition) -> Int {
         key.bytes.withUnsafeBytes { bytes in
             store.find(bytes, store.hash(of: bytes, partition: partition))?.valueLength ?? 0
         }
     }
 
     /// Returns a copy of the key's record, loading its value from disk if necessary.
-    mutating func loadRecord(_ key: Key, _ partition: Partition, _ context: inout NodeContext)
+    func loadRecord(_ key: GrepvineKey, _ partition: Partition, _ context: NodeContext)
         -> Record?
     {
         key.bytes.withUnsafeBytes { bytes in
-            load(bytes, store.hash(of: bytes, partition: partition), &context).map(\.record)
+            load(bytes, store.hash(of: bytes, partition: partition), context).map(\.record)
         }
     }
 
@@ -162,10 +162,10 @@ extension LocalReplica {
     /// - Parameter isForPeer: Whether an eviction may be reported by its upper bound alone. A
     ///   client would take that for the version of a record.
     @inline(__always)
-    mutating func appendBatchedReply(
+    func appendBatchedReply(
         _ id: UInt64, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, wantsValue: Bool,
         isForPeer: Bool = false, timestamp: HybridTimestamp, to outbox: Outbox,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> ReplicaReadReply.State? {
         guard context.isOwner(of: hash.partition), !promises.isLocked(hash) else { return nil }
         // Avoid loading or decompressing a value that is too large for a batched reply.
@@ -174,7 +174,7 @@ extension LocalReplica {
         {
             return nil
         }
-        let record = wantsValue ? load(key, hash, &context) : store.access(key, hash)
+        let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
         guard let reply = fastReadReply(key, record, hash.partition, context) else { return nil }
         if wantsValue, reply.state == .value, let record {
             guard record.valueLength <= ReadPath.maxFastPathValueSize else { return nil }
@@ -207,11 +207,12 @@ extension LocalReplica {
 
     /// Reads a key if the consistency level needs no other owner. The returned record is valid
     /// until the next read or mutation of the store.
-    package mutating func readLocally(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?,
-        _ context: inout NodeContext
+    package func readLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
+        level: GrepvineConsistency?,
+        _ context: NodeContext
     ) -> LocalRead {
-        guard Key.isValid(key),
+        guard GrepvineKey.isValid(key),
             canReadLocally(partition, level ?? context.configuration.readConsistency, context)
         else { return .needsCoordinator }
         if promises.isLocked(hash),
@@ -219,24 +220,24 @@ extension LocalReplica {
         {
             return .needsCoordinator
         }
-        guard let record = load(key, hash, &context), record.isLive(at: context.now.wall) else {
+        guard let record = load(key, hash, context), record.isLive(at: context.now.wall) else {
             // `load` may have found a corrupt record and started recovery, so check again.
             guard canReadLocally(partition, level ?? context.configuration.readConsistency, context)
             else {
                 return .needsCoordinator
             }
             context.countRequest(for: key)
-            countMiss(hash, &context)
+            countMiss(hash, context)
             return .absent
         }
         context.countRequest(for: key)
         context.metrics.reads.hits += 1
-        countRead(of: key, hash, &context)
+        countRead(of: key, hash, context)
         return .value(record)
     }
 
     /// Counts a client's read that found no value.
-    func countMiss(_ hash: KeyHash, _ context: inout NodeContext) {
+    func countMiss(_ hash: KeyHash, _ context: NodeContext) {
         context.metrics.reads.misses += 1
         guard context.isOwner(of: hash.partition) else { return }
         context.metrics.reads.sampledMisses += 1
@@ -245,7 +246,7 @@ extension LocalReplica {
 
     /// Whether the local replica alone satisfies the consistency level.
     private func canReadLocally(
-        _ partition: Partition, _ level: Consistency, _ context: borrowing NodeContext
+        _ partition: Partition, _ level: GrepvineConsistency, _ context: NodeContext
     ) -> Bool {
         if context.isSoleOwner { return true }
         return
@@ -257,7 +258,7 @@ extension LocalReplica {
     /// Whether a GET or SET accesses the store immediately, so that prefetching pays off. Otherwise
     /// the access happens after other owners have replied.
     package func accessesStoreImmediately(
-        readingAt level: Consistency?, _ context: borrowing NodeContext
+        readingAt level: GrepvineConsistency?, _ context: NodeContext
     )
         -> Bool
     {
@@ -273,21 +274,22 @@ extension LocalReplica {
     }
 
     /// Writes a value if this node is the only owner of the key.
-    package mutating func writeLocally(
+    package func writeLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, contentType: ContentType = .bytes, expiry: WallTime?,
-        level: Consistency?, _ context: inout NodeContext
+        value: UnsafeRawBufferPointer, contentType: GrepvineContentType = .bytes,
+        expiry: GrepvineTime?,
+        level: GrepvineConsistency?, _ context: NodeContext
     ) -> LocalWrite {
-        guard Key.isValid(key), value.count <= context.limits.maxValueSize
+        guard GrepvineKey.isValid(key), value.count <= context.limits.maxValueSize
         else {
             return .needsCoordinator
         }
         guard context.isSoleOwner else {
             return writeSingleReplica(
-                key, partition, hash, value: value, contentType, expiry: expiry, &context)
+                key, partition, hash, value: value, contentType, expiry: expiry, context)
         }
         let outcome = mergeAsSoleOwner(
-            key, hash, value: value, contentType, expiry: expiry, &context)
+            key, hash, value: value, contentType, expiry: expiry, context)
         switch outcome {
         case .accepted, .identical:
             context.countRequest(for: key)
@@ -305,13 +307,13 @@ extension LocalReplica {
 
     /// Writes all records of a transaction or none (docs/design/storage.md). The node must be the
     /// only member of its cluster. Returns the reason if nothing was written.
-    mutating func writeLocally(
-        batch records: [Record], _ admission: WriteAdmission, _ context: inout NodeContext
-    ) -> Failure? {
+    func writeLocally(
+        batch records: [Record], _ admission: WriteAdmission, _ context: NodeContext
+    ) -> GrepvineFailure? {
         let size = RecordStore.size(ofBatch: records)
         guard size <= RecordStore.maxBatchSize else {
             let cause = "transaction writes \(size) bytes, the limit is \(RecordStore.maxBatchSize)"
-            return Failure(.tooLarge, cause: cause, outcome: .notApplied)
+            return GrepvineFailure(.tooLarge, cause: cause, outcome: .notApplied)
         }
         let hashes = records.map { record in
             record.key.bytes.withUnsafeBytes {
@@ -329,17 +331,17 @@ extension LocalReplica {
             return context.outOfSpace(on: context.id)
         case nil, .superseded?, .evicted?, .identical?, .conflictingValue?:
             let cause = "conflict with a concurrent write to one of the transaction's keys"
-            return Failure(.conflict, cause: cause, outcome: .notApplied)
+            return GrepvineFailure(.conflict, cause: cause, outcome: .notApplied)
         }
     }
 
     /// Writes the only replica of a key in a multi-node cluster. Other nodes can run atomic
     /// commands on the key, so the record is checked as usual against Paxos promises and the
     /// tombstone purge horizon.
-    private mutating func writeSingleReplica(
+    private func writeSingleReplica(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, _ contentType: ContentType, expiry: WallTime?,
-        _ context: inout NodeContext
+        value: UnsafeRawBufferPointer, _ contentType: GrepvineContentType, expiry: GrepvineTime?,
+        _ context: NodeContext
     ) -> LocalWrite {
         guard context.isUnreplicated(partition), context.isOwner(of: partition),
             partitions.countsForQuorum(partition), !promises.isLocked(hash),
@@ -351,7 +353,7 @@ extension LocalReplica {
         let reply = withUnsafeTemporaryAllocation(byteCount: source.size, alignment: 8) { bytes in
             let start = bytes.baseAddress.unsafelyUnwrapped
             RecordWriter.write(source, at: start, withChecksum: false)
-            return merge(RecordView(start: start), hash, expected: nil, ballot: nil, &context)
+            return merge(RecordView(start: start), hash, expected: nil, ballot: nil, context)
         }
         // For any other reply, fall back to the general path, which assigns a new version.
         guard reply == .accepted else { return .needsCoordinator }
@@ -364,12 +366,13 @@ extension LocalReplica {
 /// Client reads that the local replica serves without contacting other owners.
 extension LocalReplica {
     /// Answers a get, or returns nil if it needs another owner or the disk.
-    package mutating func readImmediately(
-        _ key: Key, level: Consistency?, atLeast: Version?, _ context: inout NodeContext
-    ) -> Entry?? {
+    package func readImmediately(
+        _ key: GrepvineKey, level: GrepvineConsistency?, atLeast: GrepvineVersion?,
+        _ context: NodeContext
+    ) -> GrepvineEntry?? {
         let partition = Partition(of: key)
         guard context.isOwner(of: partition) else { return nil }
-        return key.bytes.withUnsafeBytes { bytes -> Entry?? in
+        return key.bytes.withUnsafeBytes { bytes -> GrepvineEntry?? in
             let hash = store.hash(of: bytes, partition: partition)
             if store.hasColdValues,
                 !store.nonResidentValues(of: [RecordStore.Prefetch(hash, for: .value)])
@@ -380,18 +383,18 @@ extension LocalReplica {
             if let atLeast, store.find(bytes, hash)?.version ?? .zero < atLeast {
                 return nil
             }
-            switch readLocally(bytes, partition, hash, level: level, &context) {
+            switch readLocally(bytes, partition, hash, level: level, context) {
             case .needsCoordinator: return nil
             case .absent: return .some(nil)
             case .value(let record):
-                return Entry(record, mayBeStale: !context.isUnreplicated(partition))
+                return GrepvineEntry(record, mayBeStale: !context.isUnreplicated(partition))
             }
         }
     }
 
     /// The number of live keys in the partitions of which this node is an established owner. The
     /// records of others are still being copied or wait to be dropped.
-    package func ownedKeys(_ context: borrowing NodeContext) -> Int {
+    package func ownedKeys(_ context: NodeContext) -> Int {
         let unowned = Partition.all.filter { !context.isEstablishedOwner(of: $0) }
         return unowned.reduce(store.liveKeys) { $0 - store.liveKeysOfAllDatabases(in: $1) }
     }
@@ -400,7 +403,7 @@ extension LocalReplica {
 /// Estimates of the work of atomic commands, from the local copy of their key.
 extension LocalReplica {
     /// The bytes that a command with a `cost` copies or searches; 0 for any other command.
-    package func workSize(of command: AtomicCommand, on key: Key) -> Int {
+    package func workSize(of command: AtomicCommand, on key: GrepvineKey) -> Int {
         guard let cost = command.cost else { return 0 }
         let size = store.hasLargeRecords || store.chunks > 0 ? roughSize(of: key) : 0
         guard case .rewrite(let minSize) = cost else { return size }
@@ -409,14 +412,14 @@ extension LocalReplica {
 
     /// The memory that a command takes if it writes a large string: the value, its record and the
     /// frames for two peers.
-    package func writeMemory(of command: AtomicCommand, on key: Key) -> Int {
+    package func writeMemory(of command: AtomicCommand, on key: GrepvineKey) -> Int {
         guard case .rewrite? = command.cost else { return 0 }
         let size = workSize(of: command, on: key)
         return size < MemoryBudget.largeSize ? 0 : 4 * size
     }
 
     /// Returns whether a command should wait for a `TimeSlice` that is not over.
-    package func mayBeSlow(_ command: AtomicCommand, on key: Key) -> Bool {
+    package func mayBeSlow(_ command: AtomicCommand, on key: GrepvineKey) -> Bool {
         var size = max(command.size, roughSize(of: key))
         for part in command.batchedCommands ?? [command] {
             size = max(size, workSize(of: part, on: key))
@@ -425,7 +428,7 @@ extension LocalReplica {
     }
 
     /// Returns whether a command would pad its string by more than this replica can store.
-    func lacksSpace(for command: AtomicCommand, on key: Key, _ context: borrowing NodeContext)
+    func lacksSpace(for command: AtomicCommand, on key: GrepvineKey, _ context: NodeContext)
         -> Bool
     {
         guard case .rewrite(let size)? = command.cost, size >= MemoryBudget.largeSize,
@@ -436,7 +439,7 @@ extension LocalReplica {
     }
 
     /// The size of a value. That of a chunked collection is guessed from the length of its root.
-    private func roughSize(of key: Key) -> Int {
+    private func roughSize(of key: GrepvineKey) -> Int {
         key.bytes.withUnsafeBytes { bytes in
             let hash = store.hash(of: bytes, partition: Partition(of: key))
             guard let record = store.find(bytes, hash) else { return 0 }
@@ -448,19 +451,21 @@ extension LocalReplica {
 /// The state of a replica that the runtime, the metrics and the simulator read.
 extension LocalReplica {
     /// The ballot that this replica has promised for the key, if any.
-    package func promisedBallot(for key: Key) -> Version? {
+    package func promisedBallot(for key: GrepvineKey) -> GrepvineVersion? {
         promises.ballot(of: store.hash(of: key))
     }
 
     /// Whether this replica would tell a coordinator that it never held this version of the key.
-    package func deniesHaving(_ version: Version, of key: Key, _ context: borrowing NodeContext)
+    package func deniesHaving(
+        _ version: GrepvineVersion, of key: GrepvineKey, _ context: NodeContext
+    )
         -> Bool
     {
         hasAccepted(version, on: key, Partition(of: key), context) == false
     }
 
     /// The longest time that any owned partition has been waiting for a purge of its tombstones.
-    package func purgeLag(_ context: borrowing NodeContext) -> Duration {
+    package func purgeLag(_ context: NodeContext) -> Duration {
         var oldest = context.now.wall
         for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
             guard let earliest = store.earliestPurge(in: partition) else { continue }
@@ -487,13 +492,13 @@ extension LocalReplica {
 
     /// Whether a checkpoint is worth writing: it would allow log files to be deleted, or the
     /// checkpoint on disk is out of date.
-    package func wantsCheckpoint(_ context: borrowing NodeContext) -> Bool {
+    package func wantsCheckpoint(_ context: NodeContext) -> Bool {
         if store.hasFreed { return true }
         return persistence.wantsCheckpoint(isComplete: isComplete(context))
     }
 
     /// Whether a checkpoint must be written at once.
-    package func needsCheckpoint(_ context: borrowing NodeContext) -> Bool {
+    package func needsCheckpoint(_ context: NodeContext) -> Bool {
         persistence.needsCheckpoint(isComplete: isComplete(context))
     }
 }

@@ -8,7 +8,7 @@ import GrepvineTransport
 /// Records, purge horizons, promises and the write-ahead log must change together, so every change
 /// to them is in this file and the rest of the node can only read them. The extensions in other
 /// files validate requests and build replies on top of these methods.
-package struct LocalReplica: ~Copyable {
+package final class LocalReplica {
     package private(set) var store: RecordStore
     /// The purge horizon of each partition (rules T2–T4).
     package private(set) var horizons = PurgeHorizonTable()
@@ -29,9 +29,6 @@ package struct LocalReplica: ~Copyable {
     /// the proposer fails (rule C6).
     package var replyCache: ReplyCache
 
-    /// Always nil. Works around very slow compilation; see `NodeContext.forceAddressOnly`.
-    private let forceAddressOnly: (any Sendable)? = nil
-
     package init(
         store: consuming RecordStore, log: (any WriteAheadLogStorage)?, timeouts: NodeTimeouts
     ) {
@@ -45,17 +42,17 @@ package struct LocalReplica: ~Copyable {
 extension LocalReplica {
     /// Merges a replicated write, unless it is older than tombstone GC's cutoff (the purge horizon)
     /// or a Paxos promise on the key blocks it.
-    mutating func merge(
-        _ record: RecordView, _ hash: KeyHash, expected: Version?, ballot: Version?,
-        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: inout NodeContext
+    func merge(
+        _ record: RecordView, _ hash: KeyHash, expected: GrepvineVersion?, ballot: GrepvineVersion?,
+        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: NodeContext
     ) -> WriteCoordinator.Reply {
         guard context.isOwner(of: hash.partition) else { return .notOwner(epoch: context.epoch) }
         if horizons.rejects(record.clock, in: hash.partition), !mayPassHorizon(record, hash),
             !context.configuration.plantedBugs.contains(.replayAfterPurge)
         {
-            return belowHorizonReply(record, hash, expected: expected, &context)
+            return belowHorizonReply(record, hash, expected: expected, context)
         }
-        var promise: Version?
+        var promise: GrepvineVersion?
         if !promises.isIdle {
             promise = promises.ballot(of: hash)
             if let promise,
@@ -91,7 +88,7 @@ extension LocalReplica {
             store.recordSuperseded(record.version)
             return acknowledgement(of: record.version, hash)
         case .conflictingValue:
-            reportVersionReuse(record, &context)
+            reportVersionReuse(record, context)
             return .refused(.badRequest)
         // This replica has evicted a version of the key that is at least as new, so it does not
         // need this write, not even later as a hint.
@@ -111,15 +108,15 @@ extension LocalReplica {
         }
     }
 
-    private mutating func recordSuperseded(_ version: Version) { store.recordSuperseded(version) }
+    private func recordSuperseded(_ version: GrepvineVersion) { store.recordSuperseded(version) }
 
     /// Merges a record that anti-entropy or recovery copied from another owner.
-    mutating func merge(
+    func merge(
         copy record: RecordView, from sender: PurgeHorizon, admission: WriteAdmission = .ordinary,
-        _ merged: inout RepairMergeResult, _ context: inout NodeContext
+        _ merged: inout RepairMergeResult, _ context: NodeContext
     ) {
         let hash = store.hash(of: record.key, partition: record.partition)
-        guard admits(copy: record, hash, from: sender, &context) else {
+        guard admits(copy: record, hash, from: sender, context) else {
             merged.isComplete = false
             return
         }
@@ -134,7 +131,7 @@ extension LocalReplica {
             if !context.isOwner(of: hash.partition) {
                 evictionRole.recordOverflow(of: hash.partition)
             }
-        case .conflictingValue: reportVersionReuse(record, &context)
+        case .conflictingValue: reportVersionReuse(record, context)
         case .evicted:
             context.metrics.evictedCopies += 1
             PeerEvictionNotice.append(record.key, record.version, to: &merged.evictionNotices)
@@ -145,9 +142,9 @@ extension LocalReplica {
     /// Stores a value under a new version, without checking purge horizons or Paxos promises. The
     /// node must be the only member of its cluster.
     @inline(__always)
-    mutating func mergeAsSoleOwner(
+    func mergeAsSoleOwner(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, value: UnsafeRawBufferPointer,
-        _ contentType: ContentType, expiry: WallTime?, _ context: inout NodeContext
+        _ contentType: GrepvineContentType, expiry: GrepvineTime?, _ context: NodeContext
     ) -> MergeOutcome {
         store.merge(
             key: key, hash: hash, version: context.clock.next(at: context.now.wall), kind: .value,
@@ -155,7 +152,7 @@ extension LocalReplica {
     }
 
     /// Stores all records or none, and ends their promises. The caller checks the purge horizons.
-    mutating func mergeAsSoleOwner(
+    func mergeAsSoleOwner(
         batch records: [Record], _ hashes: [KeyHash], _ admission: WriteAdmission
     ) -> MergeOutcome {
         let outcome = store.merge(batch: records, admission: admission)
@@ -174,7 +171,7 @@ extension LocalReplica {
     /// - Parameter evenIfEmpty: if false and there was no record to drop, only the horizon moves.
     /// - Returns: false if only the horizon moved.
     @discardableResult
-    mutating func reset(
+    func reset(
         _ partition: Partition, upTo limit: HybridTimestamp, evenIfEmpty: Bool = true
     ) -> Bool {
         horizons.reset(partition, above: limit)
@@ -186,7 +183,7 @@ extension LocalReplica {
     }
 
     /// Drops a partition that this node does not own, except its horizon. Returns the record count.
-    mutating func drop(_ partition: Partition) -> Int {
+    func drop(_ partition: Partition) -> Int {
         let count = store.discard(partition, upTo: HybridTimestamp(rawValue: .max))
         store.resetEvictionHistory(of: partition)
         if count > 0, isPersistent { persistence.recordReset(of: partition) }
@@ -196,8 +193,8 @@ extension LocalReplica {
     /// Empties the partitions that a topology resets, and returns them (rule M7).
     ///
     /// - Parameter old: The previous topology; nil for the first one of this boot.
-    package mutating func applyResets(
-        of new: Topology, after old: Topology?, _ context: inout NodeContext
+    package func applyResets(
+        of new: Topology, after old: Topology?, _ context: NodeContext
     ) -> [Partition] {
         let resets = new.rebalance.resets.filter { partition, limit in
             old.map { $0.rebalance.resets[partition] != limit }
@@ -223,9 +220,9 @@ extension LocalReplica {
     ///
     /// - Returns: true if the flush is complete. Otherwise `ComponentEvent.flushPersisted` follows
     ///   when the next checkpoint is on disk.
-    package mutating func flush(
+    package func flush(
         upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> Bool {
         flushFences.flushedUpTo = max(flushFences.flushedUpTo, limit)
         for partition in Partition.all { reset(partition, upTo: limit) }
@@ -237,7 +234,7 @@ extension LocalReplica {
 
     /// Joins a round of tombstone GC: rejects writes with timestamps up to `limit` from now on,
     /// then returns the digest of the records up to `limit`.
-    mutating func joinPurgeRound(for partition: Partition, upTo limit: HybridTimestamp)
+    func joinPurgeRound(for partition: Partition, upTo limit: HybridTimestamp)
         -> PartitionDigest
     {
         horizons.joinRound(partition, upTo: limit)
@@ -246,26 +243,26 @@ extension LocalReplica {
     }
 
     /// Rejects writes up to `limit` from now on, which is always safe.
-    mutating func raiseHorizon(of partition: Partition, to limit: HybridTimestamp) {
+    func raiseHorizon(of partition: Partition, to limit: HybridTimestamp) {
         horizons.raise(partition, to: limit)
     }
 
     /// Purges the tombstones with timestamps up to `limit` and returns their number; nil if this
     /// replica did not take part in the tombstone GC round in which the owners agreed on `limit`.
-    mutating func purge(_ partition: Partition, upTo limit: HybridTimestamp) -> Int? {
+    func purge(_ partition: Partition, upTo limit: HybridTimestamp) -> Int? {
         horizons.markStable(partition, upTo: limit) ? store.purge(partition, behind: limit) : nil
     }
 
     /// Sets a partition's purge horizon as if it were read from a checkpoint. No record changes.
-    mutating func restoreHorizon(_ entry: PurgeHorizonTable.Entry) { horizons.restore(entry) }
+    func restoreHorizon(_ entry: PurgeHorizonTable.Entry) { horizons.restore(entry) }
 }
 
 // Promises.
 extension LocalReplica {
     /// Makes and logs a Paxos promise. Returns false if a higher one exists or the log is full.
-    private mutating func recordPromise(
-        _ promise: PaxosPrepareMessage, on key: Key, _ hash: KeyHash,
-        _ context: borrowing NodeContext
+    private func recordPromise(
+        _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash,
+        _ context: NodeContext
     ) -> Bool {
         let (ballot, transaction) = (promise.ballot, promise.transaction)
         // Abandoned promises must be able to end, so a takeover is never refused, and intents leave
@@ -290,31 +287,32 @@ extension LocalReplica {
     }
 
     /// Makes the key's record provisional until its promise ends. Returns false if the log is full.
-    mutating func markProvisional(_ key: Key, _ hash: KeyHash) -> Bool {
+    func markProvisional(_ key: GrepvineKey, _ hash: KeyHash) -> Bool {
         promises.markProvisional(hash)
         return persistence.append(.provisional(key), to: &store)
     }
 
-    private mutating func recordStore(of record: RecordView, _ hash: KeyHash) {
+    private func recordStore(of record: RecordView, _ hash: KeyHash) {
         let stored = store.find(record.key, hash)?.version ?? .zero
         promises.recordStore(of: record.version, replacing: stored, hash)
     }
 
     /// Ends the promises up to the ballot of a record that this replica holds or has moved past.
     /// A plain write ends none.
-    private mutating func endPromises(by record: RecordView, _ hash: KeyHash) {
+    private func endPromises(by record: RecordView, _ hash: KeyHash) {
         guard record.version.isReadModifyWrite else { return }
         // After a restart, the stored version shows that a round has ended. An intent can outlast
         // it.
         if isPersistent, promises.isLocked(hash) {
-            _ = persistence.append(.fulfilled(record.version, Key(Array(record.key))), to: &store)
+            _ = persistence.append(
+                .fulfilled(record.version, GrepvineKey(Array(record.key))), to: &store)
         }
         promises.end(upTo: record.version, of: hash)
     }
 
     /// Releases a promise. If the log is full, a restart revives it until it is overdue.
-    package mutating func release(
-        _ message: PromiseReleaseMessage, _ context: borrowing NodeContext
+    package func release(
+        _ message: PromiseReleaseMessage, _ context: NodeContext
     ) {
         let (ballot, hash) = (message.ballot, store.hash(of: message.key))
         if promises.release(ballot, of: hash), !context.isSoleOwner {
@@ -328,19 +326,19 @@ extension LocalReplica {
         deferredReads.removePrepare(ballot, of: hash)
     }
 
-    mutating func endPromises(in partitions: PartitionSet) { promises.endAll(in: partitions) }
+    func endPromises(in partitions: PartitionSet) { promises.endAll(in: partitions) }
 
-    package mutating func takeFreedKey() -> KeyHash? { promises.takeFreedKey() }
+    package func takeFreedKey() -> KeyHash? { promises.takeFreedKey() }
 
     /// Turns the key locks (intents) of a transaction whose outcome is known into ordinary Paxos
     /// promises, which are then resolved as abandoned.
-    mutating func freeIntents(of transaction: CommitRecord.ID) {
+    func freeIntents(of transaction: CommitRecord.ID) {
         promises.clearIntents(of: transaction)
     }
 
-    mutating func overduePromises(
+    func overduePromises(
         since time: Instant, now: Instant
-    ) -> (keys: [Key], transactions: [CommitRecord.ID]) {
+    ) -> (keys: [GrepvineKey], transactions: [CommitRecord.ID]) {
         promises.overdue(since: time, now: now)
     }
 }
@@ -349,81 +347,80 @@ extension LocalReplica {
 extension LocalReplica {
     /// Returns a key's record, loading its value from disk if necessary. A corrupt record is
     /// dropped and reported as nil, and its partition is recovered from the other owners.
-    mutating func load(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: inout NodeContext)
+    func load(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: NodeContext)
         -> RecordView?
     {
         if let record = store.load(key, hash) { return record }
-        if store.hasCorruptRecords { recover(store.takeCorruptPartitions(), &context) }
+        if store.hasCorruptRecords { recover(store.takeCorruptPartitions(), context) }
         return nil
     }
 
     /// Drops corrupt records and starts recovering their partitions from the other owners.
-    mutating func dropCorrupt(_ corrupt: [Key], _ context: inout NodeContext) {
+    func dropCorrupt(_ corrupt: [GrepvineKey], _ context: NodeContext) {
         guard !corrupt.isEmpty else { return }
         for key in corrupt { store.dropCorrupt(key) }
-        recover(store.takeCorruptPartitions(), &context)
+        recover(store.takeCorruptPartitions(), context)
     }
 
     /// Salvages an on-disk segment in which corruption was found, and recovers the affected
     /// partitions.
-    package mutating func salvage(_ serial: UInt64, _ context: inout NodeContext) {
+    package func salvage(_ serial: UInt64, _ context: NodeContext) {
         store.salvage(serial: serial)
-        recover(store.takeCorruptPartitions(), &context)
+        recover(store.takeCorruptPartitions(), context)
     }
 
     /// Verifies every record of a partition. If one was corrupt, the caller must call
     /// `markDataLost`.
-    mutating func scrub(_ partition: Partition) -> ScrubOutcome { store.scrub(partition) }
+    func scrub(_ partition: Partition) -> ScrubOutcome { store.scrub(partition) }
 }
 
 // Eviction, expiry, compaction and indexes.
 extension LocalReplica {
-    package mutating func beginMaintenance(_ context: borrowing NodeContext) {
+    package func beginMaintenance(_ context: NodeContext) {
         evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
         maintenance.beginCycle(&store, context)
     }
 
     /// Lets a starting node evict as soon as the members' reports allow it. The node may be full,
     /// and ready before its next tick.
-    package mutating func resumeEviction(_ context: borrowing NodeContext) {
+    package func resumeEviction(_ context: NodeContext) {
         guard store.evictionMode == .paused, context.evicts,
             SettingsComparison(context)?.allowsEviction == true
         else { return }
         beginMaintenance(context)
     }
 
-    package mutating func continueMaintenance(_ context: borrowing NodeContext) {
+    package func continueMaintenance(_ context: NodeContext) {
         maintenance.runSlice(&store, context)
     }
 
-    package mutating func compress(after job: CompressionJob.Result?, _ context: inout NodeContext)
-    {
-        maintenance.compress(after: job, &store, &context)
+    package func compress(after job: CompressionJob.Result?, _ context: NodeContext) {
+        maintenance.compress(after: job, &store, context)
     }
 
-    mutating func beginFullCompaction() -> Bool { store.beginFullCompaction() }
+    func beginFullCompaction() -> Bool { store.beginFullCompaction() }
 
-    package mutating func endFullCompaction() -> Int { store.endFullCompaction() }
+    package func endFullCompaction() -> Int { store.endFullCompaction() }
 
     /// Compresses for writes to come, unless eviction can make room for them.
-    package mutating func compress(toFit size: Int) {
+    package func compress(toFit size: Int) {
         if !store.isEvicting || size > store.room { store.compress(toFit: size) }
     }
 
-    package mutating func compactForLogSpace(minDeadBytes: Int) {
+    package func compactForLogSpace(minDeadBytes: Int) {
         store.compactForLogSpace(minDeadBytes: minDeadBytes)
     }
 
-    private mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
+    private func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
 
     /// Leaves evictions to the other owners until this replica has caught up (rule E2).
-    mutating func recordAbsence(_ context: borrowing NodeContext) {
+    func recordAbsence(_ context: NodeContext) {
         evictionRole.recordAbsence(&store, context)
     }
 
     /// Evicts for another owner, which may not decide evictions itself.
-    package mutating func makeRoom(
-        _ request: RoomRequestMessage, for peer: NodeID, _ context: borrowing NodeContext
+    package func makeRoom(
+        _ request: RoomRequestMessage, for peer: NodeID, _ context: NodeContext
     ) {
         guard let topology = context.topology, !evictionRole.isDeferring,
             !topology.partitions(sharedBy: context.id, and: peer).isEmpty
@@ -433,26 +430,25 @@ extension LocalReplica {
     }
 
     /// Evicts a key that another owner has evicted.
-    mutating func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version) {
+    func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion) {
         _ = store.evictRecord(of: key, hash, upTo: version)
     }
 
     /// Merges the eviction history of another owner.
     ///
     /// - Parameter keyHashes: the keys of the other owner; nil if they are the same as here.
-    mutating func mergeEvictionHistory(
+    func mergeEvictionHistory(
         _ evictions: EvictionList, of partition: Partition, holding keyHashes: Set<UInt64>?
     ) {
         store.mergeEvictionHistory(
             of: partition, floor: evictions.floor, evictions.entries, holding: keyHashes)
     }
 
-    mutating func forgetEvictions(of partition: Partition) {
+    func forgetEvictions(of partition: Partition) {
         store.resetEvictionHistory(of: partition)
     }
 
-    package mutating func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool
-    {
+    package func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool {
         store.attach(index, to: job)
     }
 
@@ -461,17 +457,17 @@ extension LocalReplica {
         _modify { yield &store.keyChanges }
     }
 
-    mutating func takeChangedCollections() -> [Key] { store.takeChangedCollections() }
-    mutating func evictCollection(_ key: Key) { store.evictCollection(key) }
+    func takeChangedCollections() -> [GrepvineKey] { store.takeChangedCollections() }
+    func evictCollection(_ key: GrepvineKey) { store.evictCollection(key) }
 
-    package mutating func takeUpcomingPage() -> HugePageToPrefault? { store.takeUpcomingPage() }
+    package func takeUpcomingPage() -> HugePageToPrefault? { store.takeUpcomingPage() }
 }
 
 // Persistence.
 extension LocalReplica {
     /// Loads what a previous boot has persisted. Call it before the node contacts any peer.
-    package mutating func restore(_ persisted: PersistedLogContents, _ context: inout NodeContext) {
-        persistence.restore(persisted, &store, &horizons, &promises, &context)
+    package func restore(_ persisted: PersistedLogContents, _ context: NodeContext) {
+        persistence.restore(persisted, &store, &horizons, &promises, context)
         if !persisted.segments.isEmpty { partitions.waitForTime() }
     }
 
@@ -481,7 +477,7 @@ extension LocalReplica {
     }
 
     /// Merges a record that was withheld, or its replacement. Returns false if the store is full.
-    mutating func merge(settled record: Record) -> Bool {
+    func merge(settled record: Record) -> Bool {
         let outcome = record.encoded().withUnsafeBytes { bytes in
             let view = RecordView(start: bytes.baseAddress!)
             return store.merge(view, hash: store.hash(of: view), isCopy: true, admission: .repair)
@@ -489,23 +485,23 @@ extension LocalReplica {
         if case .overloaded = outcome { return false } else { return true }
     }
 
-    package mutating func recordSync(upTo position: LogPosition) {
+    package func recordSync(upTo position: LogPosition) {
         store.recordSync(upTo: position)
     }
 
     /// Passes on the bytes that were appended to the log since the last call.
-    package mutating func drainLog(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
+    package func drainLog(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
         persistence.appendChanges(of: &horizons, to: &store)
         store.drainUnpersisted(body)
     }
 
-    package mutating func persistProgress(_ context: inout NodeContext) {
-        persistence.appendProgress(to: &store, &context)
+    package func persistProgress(_ context: NodeContext) {
+        persistence.appendProgress(to: &store, context)
     }
 
     /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
-    package mutating func makeCheckpoint(
-        _ context: borrowing NodeContext
+    package func makeCheckpoint(
+        _ context: NodeContext
     ) -> (checkpoint: Checkpoint, freed: [UInt64]) {
         let isComplete = isComplete(context)
         let checkpoint = persistence.takeCheckpoint(
@@ -513,43 +509,43 @@ extension LocalReplica {
         return (checkpoint, store.takeFreed())
     }
 
-    mutating func requestCheckpoint() -> UInt64 { persistence.requestCheckpoint() }
+    func requestCheckpoint() -> UInt64 { persistence.requestCheckpoint() }
 
-    package mutating func checkpointWasWritten(
-        _ metadataSequence: UInt64, _ context: inout NodeContext
+    package func checkpointWasWritten(
+        _ metadataSequence: UInt64, _ context: NodeContext
     ) {
-        persistence.checkpointWasWritten(metadataSequence, &context)
+        persistence.checkpointWasWritten(metadataSequence, context)
     }
 
-    mutating func setLacksHistory(_ lacksHistory: Bool) { persistence.lacksHistory = lacksHistory }
+    func setLacksHistory(_ lacksHistory: Bool) { persistence.lacksHistory = lacksHistory }
 
     /// Starts two histories that other nodes may query: the versions that were overwritten here,
     /// and the replies to forwarded atomic commands. Both are incomplete for timestamps up to
     /// `start`.
-    mutating func startHistory(after start: HybridTimestamp) {
+    func startHistory(after start: HybridTimestamp) {
         store.enableVersionHistory(after: start)
         replyCache.begin(after: start)
     }
 
     /// Drops all records, for a node that restarts under another id. Returns the files that the new
     /// replica must delete, and the first serial number that it may use.
-    package mutating func retire() -> (freed: [UInt64], next: UInt64) {
+    package func retire() -> (freed: [UInt64], next: UInt64) {
         store.removeAll()
         return (store.takeFreed(), store.nextSerial)
     }
 
-    package mutating func inheritFiles(_ retired: (freed: [UInt64], next: UInt64)) {
+    package func inheritFiles(_ retired: (freed: [UInt64], next: UInt64)) {
         store.inheritLog(freed: retired.freed, next: retired.next)
     }
 }
 
 // Planted bugs, which break the invariants so that the simulator can show that it finds them.
 extension LocalReplica {
-    mutating func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridTimestamp) {
+    func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridTimestamp) {
         _ = store.purge(partition, behind: limit)
     }
 
-    mutating func removeWithoutTombstone(_ record: Record, _ hash: KeyHash) {
+    func removeWithoutTombstone(_ record: Record, _ hash: KeyHash) {
         record.key.bytes.withUnsafeBytes { _ = store.remove($0, hash, ifVersion: record.version) }
     }
 }
@@ -560,9 +556,9 @@ extension LocalReplica {
     /// Handles a write that this node coordinates and stores last, if a newer version has arrived
     /// meanwhile. Turns the rejection into an acknowledgement (applied, then overwritten), unless
     /// the partition is recovering or an atomic command may have read the key in between.
-    private mutating func resolveOwnWrite(
+    private func resolveOwnWrite(
         _ reply: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> WriteCoordinator.Reply {
         switch reply {
         case .superseded, .supersededMayHaveHeld: break
@@ -578,9 +574,9 @@ extension LocalReplica {
     }
 
     /// Validates and merges an encoded record, with the same checks as for a write from a peer.
-    mutating func merge(
-        _ record: [UInt8], expected: Version?, ballot: Version? = nil,
-        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: inout NodeContext
+    func merge(
+        _ record: [UInt8], expected: GrepvineVersion?, ballot: GrepvineVersion? = nil,
+        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: NodeContext
     ) -> WriteCoordinator.Reply {
         var record = record
         if context.configuration.plantedBugs.contains(.equalVersionDifferentBytes) {
@@ -596,17 +592,17 @@ extension LocalReplica {
             }
             return merge(
                 view, store.hash(of: view), expected: expected, ballot: ballot,
-                admission: admission, isWeak: isWeak, &context)
+                admission: admission, isWeak: isWeak, context)
         }
     }
 
     /// Merges the record of a write that this node coordinates.
-    mutating func merge(_ write: PendingWrite, _ context: inout NodeContext)
+    func merge(_ write: PendingWrite, _ context: NodeContext)
         -> WriteCoordinator.Reply
     {
         merge(
             write.record, expected: write.expected, ballot: write.ballot,
-            admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, &context)
+            admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, context)
     }
 
     /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.
@@ -620,17 +616,17 @@ extension LocalReplica {
     /// version was above all local versions when assigned, so a newer stored version must have
     /// arrived later. In that case the write counts as applied and then overwritten, unless an
     /// atomic command may have read the key in between (rule W2).
-    mutating func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
+    func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: NodeContext)
         -> WriteCoordinator.Reply
     {
-        let reply = merge(record, hash, expected: nil, ballot: nil, &context)
+        let reply = merge(record, hash, expected: nil, ballot: nil, context)
         return resolveOwnWrite(reply, record, hash, context)
     }
 
-    mutating func mergeOwn(_ write: PendingWrite, _ context: inout NodeContext)
+    func mergeOwn(_ write: PendingWrite, _ context: NodeContext)
         -> WriteCoordinator.Reply
     {
-        let reply = merge(write, &context)
+        let reply = merge(write, context)
         guard write.ballot == nil, write.coordinator.kind == .new, !write.hasReplied else {
             return reply
         }
@@ -643,8 +639,8 @@ extension LocalReplica {
     /// Whether the version was once stored here and then replaced or removed. Nil if that is no
     /// longer known, or if the answer cannot stand for an owner that the partition has lost.
     func wasStored(
-        _ version: Version, in partition: Partition, isFromThisBoot: Bool = false,
-        _ context: borrowing NodeContext
+        _ version: GrepvineVersion, in partition: Partition, isFromThisBoot: Bool = false,
+        _ context: NodeContext
     ) -> Bool? {
         guard hasHistory(at: version.clock, in: partition, context),
             version >= promises.provisionalLimit
@@ -655,7 +651,7 @@ extension LocalReplica {
     /// Whether no former owner of the partition can have counted towards a quorum for a write with
     /// this timestamp that this replica does not know of (rule M6).
     private func hasHistory(
-        at timestamp: HybridTimestamp, in partition: Partition, _ context: borrowing NodeContext
+        at timestamp: HybridTimestamp, in partition: Partition, _ context: NodeContext
     ) -> Bool {
         moves.historyStart(of: partition).map { timestamp > $0 } ?? true
             || context.topology?.move(of: partition)?.destination == context.id
@@ -665,7 +661,7 @@ extension LocalReplica {
     /// Returns the reply to a write when a newer version is stored. If this replica held the
     /// write's version before, the write has been applied and is acknowledged (rule W2).
     private func supersededReply(
-        _ record: RecordView, by newer: Version, _ context: borrowing NodeContext
+        _ record: RecordView, by newer: GrepvineVersion, _ context: NodeContext
     )
         -> WriteCoordinator.Reply
     {
@@ -688,7 +684,7 @@ extension LocalReplica {
     /// Returns the reply to a write that is rejected as too old: its timestamp is at or below
     /// `limit`, up to which tombstones may have been purged or the key may have been evicted.
     private func belowLimitReply(
-        _ record: RecordView, upTo limit: HybridTimestamp, _ context: borrowing NodeContext
+        _ record: RecordView, upTo limit: HybridTimestamp, _ context: NodeContext
     )
         -> WriteCoordinator.Reply
     {
@@ -701,7 +697,7 @@ extension LocalReplica {
 
     /// Counts and logs a record that has the stored version but a different value, which violates
     /// version uniqueness (rule V2). The stored value is kept.
-    private func reportVersionReuse(_ record: RecordView, _ context: inout NodeContext) {
+    private func reportVersionReuse(_ record: RecordView, _ context: NodeContext) {
         context.metrics.versionsReused += 1
         context.log(
             .error, "version-reused",
@@ -719,19 +715,19 @@ extension LocalReplica {
 
     /// Merges the tombstone of an eviction under `volatile-s3fifo`.
     @discardableResult
-    mutating func merge(
-        evictionOf key: UnsafeRawBufferPointer, _ version: Version, at time: WallTime,
-        _ context: inout NodeContext
+    func merge(
+        evictionOf key: UnsafeRawBufferPointer, _ version: GrepvineVersion, at time: GrepvineTime,
+        _ context: NodeContext
     ) -> WriteCoordinator.Reply {
-        var tombstone = Record.tombstone(Key(Array(key)), version)
+        var tombstone = Record.tombstone(GrepvineKey(Array(key)), version)
         tombstone.expiry = time
-        return merge(tombstone.encoded(), expected: nil, &context)
+        return merge(tombstone.encoded(), expected: nil, context)
     }
 
     /// Returns the reply to a write that is too old to accept, because tombstones up to its
     /// timestamp may have been purged, and whose version is not already stored (rule T2).
-    private mutating func belowHorizonReply(
-        _ record: RecordView, _ hash: KeyHash, expected: Version?, _ context: inout NodeContext
+    private func belowHorizonReply(
+        _ record: RecordView, _ hash: KeyHash, expected: GrepvineVersion?, _ context: NodeContext
     ) -> WriteCoordinator.Reply {
         let stored = store.find(record.key, hash)?.version
         // The owners have agreed that this version is deleted, and have purged it. A read repair of
@@ -746,7 +742,7 @@ extension LocalReplica {
         // Read repair omits the time of an eviction, and a notice can be late.
         if record.isTombstone, stored?.afterEviction == record.version {
             let time = horizon.wall + .milliseconds(1)
-            return merge(evictionOf: record.key, record.version, at: time, &context)
+            return merge(evictionOf: record.key, record.version, at: time, context)
         }
         context.metrics.tombstoneGC.rejectedWrites += 1
         if let stored, stored.clock > horizon {
@@ -761,8 +757,8 @@ extension LocalReplica {
 extension LocalReplica {
     /// Purges the tombstones up to `limit`, after all participants of a round have been found to
     /// hold the same records up to there.
-    package mutating func completePurgeRound(
-        _ partition: Partition, upTo limit: HybridTimestamp, _ context: inout NodeContext
+    package func completePurgeRound(
+        _ partition: Partition, upTo limit: HybridTimestamp, _ context: NodeContext
     ) {
         guard context.isOwner(of: partition), let purged = purge(partition, upTo: limit) else {
             return
@@ -770,9 +766,9 @@ extension LocalReplica {
         context.metrics.tombstoneGC.purged += UInt64(purged)
     }
 
-    mutating func adoptHorizon(_ horizons: HorizonList, _ context: inout NodeContext) {
+    func adoptHorizon(_ horizons: HorizonList, _ context: NodeContext) {
         for (partition, horizon) in horizons.entries {
-            adoptHorizon(horizon, of: partition, &context)
+            adoptHorizon(horizon, of: partition, context)
         }
     }
 
@@ -783,8 +779,8 @@ extension LocalReplica {
     ///
     /// - Returns: true if the partition was reset in this way.
     @discardableResult
-    mutating func adoptHorizon(
-        _ horizon: PurgeHorizon, of partition: Partition, _ context: inout NodeContext
+    func adoptHorizon(
+        _ horizon: PurgeHorizon, of partition: Partition, _ context: NodeContext
     )
         -> Bool
     {
@@ -796,7 +792,7 @@ extension LocalReplica {
             context.metrics.tombstoneGC.purged += UInt64(purged)
             return false
         }
-        if store.keyChanges.journal != nil { context.events.append(.journalBypassed(partition)) }
+        if store.keyChanges.journal != nil { context.emit(.journalBypassed(partition)) }
         let isInSync = state(of: partition, context).countsForQuorum
         // An in-sync replica must recover even if it had no records to drop, because it may lack
         // records that the others agreed on.
@@ -805,7 +801,7 @@ extension LocalReplica {
         let wasRecovered = recoveringCount == 0
         partitions.beginRecovery(of: partition)
         moves.restart(partition)
-        context.events.append(.partitionReset(partition))
+        context.emit(.partitionReset(partition))
         if wasRecovered, recoveringCount > 0 {
             context.log(
                 .warning, "resync-required",
@@ -814,7 +810,7 @@ extension LocalReplica {
                         "this node missed a tombstone purge or a flush and must copy the"
                             + " affected partitions again")
                 ])
-            context.events.append(.metadataChanged)
+            context.emit(.metadataChanged)
         }
         return true
     }
@@ -826,20 +822,21 @@ extension LocalReplica {
     /// must be above the key's version and the purge horizon, so that it can also serve as a
     /// fencing token. A recovering replica or a non-owner returns true without promising, because
     /// its read reply does not count.
-    mutating func handlePrepare(
+    func handlePrepare(
         _ promise: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> Bool {
         guard context.isOwner(of: partition) else { return true }
         let hash = store.hash(of: key, partition: partition)
         let stored = readReply(key, store.access(key, hash), partition, context).version
-        return handlePrepare(promise, on: Key(Array(key)), hash, holding: stored, &context)
+        return handlePrepare(promise, on: GrepvineKey(Array(key)), hash, holding: stored, context)
     }
 
     /// Handles Paxos phase 1 on an owner whose read reply for the key has the version `stored`.
-    mutating func handlePrepare(
-        _ promise: PaxosPrepareMessage, on key: Key, _ hash: KeyHash, holding stored: Version,
-        _ context: inout NodeContext
+    func handlePrepare(
+        _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash,
+        holding stored: GrepvineVersion,
+        _ context: NodeContext
     ) -> Bool {
         let ballot = promise.ballot
         // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
@@ -855,7 +852,7 @@ extension LocalReplica {
 
     /// Returns the reply to a write whose version this replica holds or has held.
     @inline(__always)
-    func acknowledgement(of version: Version, _ hash: KeyHash) -> WriteCoordinator.Reply {
+    func acknowledgement(of version: GrepvineVersion, _ hash: KeyHash) -> WriteCoordinator.Reply {
         guard partitions.countsForQuorum(hash.partition) else { return .acceptedWhileRecovering }
         guard !promises.isEmpty else { return .accepted }
         if version < promises.provisionalLimit, promises.isProvisional(version, of: hash) {
@@ -867,7 +864,7 @@ extension LocalReplica {
     /// Whether a new plain write waits for a round, which such writes could otherwise starve. The
     /// wait is short, so that a write does not depend on the proposer (rule C3).
     private func holdsBack(
-        _ record: RecordView, _ hash: KeyHash, isWeak: Bool, _ context: borrowing NodeContext
+        _ record: RecordView, _ hash: KeyHash, isWeak: Bool, _ context: NodeContext
     ) -> Bool {
         !record.version.isReadModifyWrite
             && promises.holdsBackWrites(
@@ -878,8 +875,9 @@ extension LocalReplica {
     /// Releases a ballot's promise on all replicas, because its proposer will not write under it.
     ///
     /// - Parameter willRetry: Whether plain writes should go on waiting for the next ballot.
-    mutating func releaseEverywhere(
-        _ ballot: Version?, on key: Key, willRetry: Bool = false, _ context: inout NodeContext
+    func releaseEverywhere(
+        _ ballot: GrepvineVersion?, on key: GrepvineKey, willRetry: Bool = false,
+        _ context: NodeContext
     ) {
         guard let ballot else { return }
         let message = PromiseReleaseMessage(ballot: ballot, key: key, willRetry: willRetry)
@@ -896,7 +894,8 @@ extension LocalReplica {
     /// promise is overdue, the reply names the proposer's ballot, under which it must write the
     /// value instead (C2). That is the last resort, because it hides the outcome from the writer.
     func promiseRejection(
-        _ record: RecordView, _ hash: KeyHash, promising promise: Version, to ballot: Version?
+        _ record: RecordView, _ hash: KeyHash, promising promise: GrepvineVersion,
+        to ballot: GrepvineVersion?
     ) -> WriteCoordinator.Reply? {
         guard record.version < promise,
             ballot != promise || promises.hasPreemptedBallot(above: record.version, of: hash),
@@ -909,15 +908,16 @@ extension LocalReplica {
 
     /// Makes a promise that counts towards a quorum, and returns the key's version. Returns nil if
     /// the prepare is rejected or has to wait, or if this replica is recovering or not an owner.
-    mutating func promise(
+    func promise(
         _ prepare: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ hash: KeyHash,
-        sharing keyStorage: Key? = nil, _ context: inout NodeContext
-    ) -> Version? {
+        sharing keyStorage: GrepvineKey? = nil, _ context: NodeContext
+    ) -> GrepvineVersion? {
         guard context.isOwner(of: hash.partition), !mustWait(prepare, hash) else { return nil }
         let reply = readReply(key, store.access(key, hash), hash.partition, context)
         guard !reply.isRecovering,
             handlePrepare(
-                prepare, on: keyStorage ?? Key(Array(key)), hash, holding: reply.version, &context)
+                prepare, on: keyStorage ?? GrepvineKey(Array(key)), hash, holding: reply.version,
+                context)
         else { return nil }
         return reply.version
     }
@@ -925,26 +925,26 @@ extension LocalReplica {
     /// Handles Paxos phase 2 for a record whose version is its ballot.
     ///
     /// - Parameter replies: The replies to forwarded commands. The proposer does not cache its own.
-    mutating func accept(
+    func accept(
         _ record: RecordView, _ hash: KeyHash, _ admission: WriteAdmission,
         replies: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> WriteCoordinator.Reply {
         guard context.clock.observe(record.clock, at: context.now.wall) else {
             return .refused(.clockSkew)
         }
         replyCache.store(replies, of: record.version, now: context.now.instant)
         return merge(
-            record, hash, expected: nil, ballot: record.version, admission: admission, &context)
+            record, hash, expected: nil, ballot: record.version, admission: admission, context)
     }
 }
 
 /// The replica's side of outcome recovery, which determines whether a forwarded atomic command was
 /// applied after its proposer failed to reply.
 extension LocalReplica {
-    package mutating func handleOutcomeQuery(
+    package func handleOutcomeQuery(
         _ message: ForwardedCommandOutcomeQuery, for peer: NodeID, epoch: UInt64,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> OutcomeReply {
         let id = ForwardedCommandID(node: peer, requestID: message.requestID)
         let partition = Partition(of: message.key)
@@ -971,7 +971,8 @@ extension LocalReplica {
     /// Whether this replica stores or has stored the version; nil if its version history no longer
     /// covers it.
     func hasAccepted(
-        _ version: Version, on key: Key, _ partition: Partition, _ context: borrowing NodeContext
+        _ version: GrepvineVersion, on key: GrepvineKey, _ partition: Partition,
+        _ context: NodeContext
     ) -> Bool? {
         store.find(key)?.version == version && version >= promises.provisionalLimit
             ? true : wasStored(version, in: partition, context)
@@ -979,8 +980,8 @@ extension LocalReplica {
 
 }
 
-extension Version {
-    fileprivate var nonZero: Version? { self == .zero ? nil : self }
+extension GrepvineVersion {
+    fileprivate var nonZero: GrepvineVersion? { self == .zero ? nil : self }
 }
 
 /// Replication of evictions. An owner that evicts notifies the others (rule E1). Following a notice
@@ -988,7 +989,7 @@ extension Version {
 extension LocalReplica {
     /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
     /// owner.
-    package mutating func sendEvictionNotices(_ context: inout NodeContext) {
+    package func sendEvictionNotices(_ context: NodeContext) {
         guard store.hasEvictionNotices else { return }
         var batches: [NodeID: [UInt8]] = [:]
         takeEvictionNotices().withUnsafeBytes { bytes in
@@ -1008,8 +1009,8 @@ extension LocalReplica {
 
     /// Applies the `PeerEvictionNotice`s that another owner sent. Returns false at the first
     /// malformed notice; the notices before it remain applied.
-    package mutating func handleEvict(
-        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: inout NodeContext
+    package func handleEvict(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: NodeContext
     ) -> Bool {
         var remaining = body
         while !remaining.isEmpty {
@@ -1026,7 +1027,7 @@ extension LocalReplica {
                     // Owners often evict the same value at once, and keep the latest tombstone.
                     let stored = store.find(key, hash)
                     if stored?.version != version || stored?.expiry.map({ $0 < expiry }) != false {
-                        merge(evictionOf: key, version, at: expiry, &context)
+                        merge(evictionOf: key, version, at: expiry, context)
                     }
                 } else {
                     evict(key, hash, upTo: version)
@@ -1041,7 +1042,7 @@ extension LocalReplica {
 extension NodeContext {
     /// Sends encoded eviction notices, best effort. An unreachable owner learns of the evictions
     /// through anti-entropy.
-    mutating func sendEvictionNotices(_ notices: [UInt8], to owner: NodeID) {
+    func sendEvictionNotices(_ notices: [UInt8], to owner: NodeID) {
         guard !notices.isEmpty else { return }
         _ = send(.evict, nextID(), notices, to: owner)
     }
@@ -1072,19 +1073,19 @@ extension NodeConfiguration {
 extension LocalReplica {
     /// Starts recovery of a partition that has lost acknowledged records. Until recovery completes,
     /// the partition counts towards no quorum (rule R5).
-    mutating func markDataLost(_ partition: Partition, _ context: inout NodeContext) {
+    func markDataLost(_ partition: Partition, _ context: NodeContext) {
         partitions.beginRecovery(of: partition)
         moves.restart(partition)
-        context.events.append(.dataLost)
+        context.emit(.dataLost)
     }
 
     /// Starts the recovery of partitions from which corrupt records were dropped.
-    mutating func recover(_ corrupt: [Partition], _ context: inout NodeContext) {
+    func recover(_ corrupt: [Partition], _ context: NodeContext) {
         context.metrics.antiEntropy.corruptRecords += UInt64(corrupt.count)
         for partition in corrupt {
             context.log(.error, "record-corrupt", ["partition": .count(partition.number)])
             context.markDirty(partition)
-            markDataLost(partition, &context)
+            markDataLost(partition, context)
         }
     }
 }
@@ -1096,20 +1097,20 @@ extension LocalReplica {
     /// Advances the node's current time to `next`. A node wakes ten times a second, so a jump that
     /// is long enough for peers to retry their requests means that the process was paused and may
     /// have missed writes.
-    package mutating func advance(to next: MonotonicAndWallTime, _ context: inout NodeContext) {
+    package func advance(to next: MonotonicAndWallTime, _ context: NodeContext) {
         guard next != context.now else { return }
         let threshold = max(.milliseconds(150), min(Self.maxSilence, context.timeouts.retry))
         let pause = next.instant - context.now.instant
         context.now = next
         store.keyChanges.journal?.now = next.wall
         guard pause >= threshold else { return }
-        partitions.lease.update(&context)
+        partitions.lease.update(context)
         markAllBehind(context)
         if pause >= Self.maxSilence { recordAbsence(context) }
     }
 
     /// Records that every owned partition may lack writes acknowledged before now.
-    mutating func markAllBehind(_ context: borrowing NodeContext) {
+    func markAllBehind(_ context: NodeContext) {
         guard let topology = context.topology, topology.maxOwnersPerPartition > 1 else { return }
         for partition in topology.partitions(ownedBy: context.id) { markBehind(partition, context) }
         partitions.compareSoon()
@@ -1117,7 +1118,7 @@ extension LocalReplica {
 
     /// Marks a partition as behind if a majority of its owners has been unreachable for a second,
     /// since they can acknowledge writes without this node. Must be called periodically.
-    package mutating func checkIsolation(_ context: borrowing NodeContext) {
+    package func checkIsolation(_ context: NodeContext) {
         let unreachable = unreachableMajority(context)
         guard !unreachable.isEmpty, let topology = context.topology else {
             return partitions.endIsolation()
@@ -1135,9 +1136,10 @@ extension LocalReplica {
 
     /// Returns the members that are disconnected or not alive, or an empty set if they are too few
     /// to form a write quorum.
-    private func unreachableMajority(_ context: borrowing NodeContext) -> Set<NodeID> {
+    private func unreachableMajority(_ context: NodeContext) -> Set<NodeID> {
         guard let topology = context.topology, topology.maxOwnersPerPartition > 2 else { return [] }
-        let majority = Consistency.quorum.repliesNeeded(of: max(3, topology.ownersPerPartition))
+        let majority = GrepvineConsistency.quorum.repliesNeeded(
+            of: max(3, topology.ownersPerPartition))
         let unreachable = Set(
             topology.members.map(\.id).filter { member in
                 guard member != context.id else { return false }
@@ -1150,8 +1152,8 @@ extension LocalReplica {
     /// Records that the partition may lack acknowledged writes.
     ///
     /// - Parameter delay: writes acknowledged up to this long from now may also be missing.
-    mutating func markBehind(
-        _ partition: Partition, delay: Duration = .zero, _ context: borrowing NodeContext
+    func markBehind(
+        _ partition: Partition, delay: Duration = .zero, _ context: NodeContext
     ) {
         // No write is acknowledged without a sole owner, and no comparison could clear its mark.
         guard context.isOwner(of: partition), !context.isUnreplicated(partition) else { return }
@@ -1161,9 +1163,9 @@ extension LocalReplica {
     /// Records that this replica has everything that `owner` had in these partitions at `instant`.
     /// A write at QUORUM or ALL is on a majority, so a partition has caught up once RF − W other
     /// owners (at least one) have matched. Writes at ONE may still be missing.
-    mutating func recordMatch(
+    func recordMatch(
         _ partitions: some Sequence<Partition>, by owner: NodeID, at instant: Instant,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) {
         guard self.partitions.behindCount > 0, let topology = context.topology,
             context.gossip.member(owner)?.metadata.recovering == 0

@@ -22,8 +22,8 @@ package struct NodeCompaction {
     private var lowest: (remaining: Int, since: Instant)
     private var nextComparison = Instant.start
     /// The commit records and large collections that may still hold dead values.
-    private var commits: Set<Key> = []
-    private var collections: ArraySlice<Key> = []
+    private var commits: Set<GrepvineKey> = []
+    private var collections: ArraySlice<GrepvineKey> = []
     private var totalBytes = 0
     package private(set) var remainingBytes = 0
     /// The places in which dead values may remain.
@@ -43,8 +43,8 @@ package struct NodeCompaction {
 
     /// Checks the current stage. Called every 100 ms; `StoreMaintenance` moves the records.
     package mutating func step(
-        _ antiEntropy: inout AntiEntropy, _ handoff: HintedHandoff, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ antiEntropy: inout AntiEntropy, _ handoff: HintedHandoff, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let now = context.now.instant
         switch stage {
@@ -52,7 +52,7 @@ package struct NodeCompaction {
             // The store keeps an expired value for a second.
             guard now - start.instant > .seconds(1) else { return }
             if nextComparison <= now {
-                antiEntropy.compareNow(&context)
+                antiEntropy.compareNow(context)
                 nextComparison = now + .seconds(1)
             }
             let (pending, unreachable) = antiEntropy.reconciliation(
@@ -61,7 +61,7 @@ package struct NodeCompaction {
             note(pending + unreachable, "unrepaired", "partitions not compared with all owners")
             stage = .sweeping
         case .sweeping:
-            sweep.step(&context, replica)
+            sweep.step(context, replica)
             // The total is unknown, so the remaining work is counted down from an upper bound.
             let remaining = sweep.isFinished ? 0 : Int.max - sweep.progress
             guard hasEnded(remaining: remaining, now) else { return }
@@ -70,7 +70,7 @@ package struct NodeCompaction {
             commits = replica.store.commitRecords
             collections = replica.store.collectionsWithChunks.sorted()[...]
             stage = .collecting
-        case .collecting: collect(handoff, &context, &replica)
+        case .collecting: collect(handoff, context, replica)
         case .sealing:
             let hasBegun = replica.beginFullCompaction()
             guard hasEnded(remaining: hasBegun ? 0 : 1, now) else { return }
@@ -94,13 +94,13 @@ package struct NodeCompaction {
 
     /// Waits for the components that remove commit records, orphaned chunks and hints.
     private mutating func collect(
-        _ handoff: HintedHandoff, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ handoff: HintedHandoff, _ context: NodeContext, _ replica: LocalReplica
     ) {
         commits.formIntersection(replica.store.commitRecords)
         let limit = HybridTimestamp(start.wall + VersionClock.tolerance)
         for _ in 0..<min(collections.count, Self.collectionsPerStep) {
             let key = collections.removeFirst()
-            if OrphanChunkCollector.hasOrphans(key, upTo: limit, &context, &replica) {
+            if OrphanChunkCollector.hasOrphans(key, upTo: limit, context, replica) {
                 collections.append(key)
             }
         }

@@ -16,7 +16,7 @@ package struct OutOfMemoryMonitor {
     package init() {}
 
     /// Updates `isFull`, and logs a warning once a minute while memory is full.
-    package mutating func tick(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         let rejections = replica.store.rejectedMerges
         if rejections > self.lastRejectionCount || replica.store.isOutOfRoom {
             fullUntil = context.now.instant + .seconds(10)
@@ -40,7 +40,7 @@ package struct OutOfMemoryMonitor {
 
     /// Describes a disk or memory problem of a node that is still serving; nil if there is none.
     /// Anonymous users can read the text, so it has no size that depends on compression.
-    package func problem(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
+    package func problem(_ context: NodeContext, _ replica: LocalReplica)
         -> String?
     {
         if let age = context.metrics.disk?.syncAge, age >= .seconds(5) {

@@ -28,13 +28,12 @@ package enum PartitionState: Equatable {
 }
 
 extension LocalReplica {
-    package func state(of partition: Partition, _ context: borrowing NodeContext) -> PartitionState
-    {
+    package func state(of partition: Partition, _ context: NodeContext) -> PartitionState {
         context.isOwner(of: partition) ? partitions.state(ofOwned: partition) : .notOwned
     }
 
     /// Whether this node owns the partition, or is copying it in preparation for a move.
-    func stores(_ partition: Partition, _ context: borrowing NodeContext) -> Bool {
+    func stores(_ partition: Partition, _ context: NodeContext) -> Bool {
         context.isOwner(of: partition) || moves.isLearner(of: partition)
     }
 

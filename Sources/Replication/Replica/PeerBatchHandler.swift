@@ -16,7 +16,7 @@ package struct PeerBatchHandler {
     /// batch, and the others individually. Returns false if the frame is malformed.
     package mutating func handleWriteBatch(
         _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let outbox = outbox(of: peer, context) else { return true }
         var batch = spareBatch.take()
@@ -27,7 +27,7 @@ package struct PeerBatchHandler {
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
             let reply =
                 context.admits(epoch: epoch, for: hash.partition)
-                ? replica.mergeRemote(record, hash, &context) : .notOwner(epoch: context.epoch)
+                ? replica.mergeRemote(record, hash, context) : .notOwner(epoch: context.epoch)
             if case .accepted = reply {
                 outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
             } else {
@@ -39,7 +39,7 @@ package struct PeerBatchHandler {
 
     /// Counts the reads that a peer reports (rule E2). Returns false if the frame is malformed.
     package mutating func handleReadReport(
-        _ body: UnsafeRawBufferPointer, _ replica: borrowing LocalReplica
+        _ body: UnsafeRawBufferPointer, _ replica: LocalReplica
     ) -> Bool {
         var batch = spareBatch.take()
         defer { spareBatch = batch }
@@ -57,7 +57,7 @@ package struct PeerBatchHandler {
     /// others are sent individually. Returns false if the frame is malformed.
     package mutating func handleReadBatch(
         _ body: UnsafeRawBufferPointer, wantingValues: Bool = false, from peer: NodeID,
-        epoch: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        epoch: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let outbox = outbox(of: peer, context) else { return true }
         var batch = spareBatch.take()
@@ -73,7 +73,7 @@ package struct PeerBatchHandler {
             }
             let state = replica.appendBatchedReply(
                 id, key, hash, wantsValue: wantingValues, isForPeer: true,
-                timestamp: context.clock.latest, to: outbox, &context)
+                timestamp: context.clock.latest, to: outbox, context)
             guard state == nil else { continue }
             // An individual reply moves the read to the general path, where it can wait.
             let reply =
@@ -89,7 +89,7 @@ package struct PeerBatchHandler {
     /// path. Returns false if the frame is malformed.
     package mutating func handlePrepareBatch(
         _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let outbox = outbox(of: peer, context) else { return true }
         var batch = spareBatch.take()
@@ -110,7 +110,7 @@ package struct PeerBatchHandler {
             var item = BatchItemReader(bytes)
             guard let key = item.key(), let suffix = PrepareBatchMessage.Suffix(from: &item),
                 context.admits(epoch: epoch, for: hash.partition),
-                let version = replica.promise(suffix.prepare, on: key, hash, &context)
+                let version = replica.promise(suffix.prepare, on: key, hash, context)
             else {
                 _ = context.send(ReadReplyMessage(nil), id, to: peer)
                 continue
@@ -125,7 +125,7 @@ package struct PeerBatchHandler {
     /// individually. Returns false if the frame is malformed.
     package mutating func handleAcceptBatch(
         _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let outbox = outbox(of: peer, context) else { return true }
         var batch = spareBatch.take()
@@ -143,7 +143,7 @@ package struct PeerBatchHandler {
             let (id, hash, bytes) = batch.item(index, in: replica.store)
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
             let suffix = AcceptBatchMessage.Suffix(after: record)
-            serveAccept(id, record, hash, suffix, from: (peer, epoch, outbox), &context, &replica)
+            serveAccept(id, record, hash, suffix, from: (peer, epoch, outbox), context, replica)
         }
         return true
     }
@@ -151,7 +151,7 @@ package struct PeerBatchHandler {
     /// Merges a batch of accepts whose values are deltas. Returns false if the frame is malformed.
     package func handleDeltaBatch(
         _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let outbox = outbox(of: peer, context) else { return true }
         let sender = (peer, epoch, outbox)
@@ -162,7 +162,7 @@ package struct PeerBatchHandler {
             }
             let hash = replica.store.hash(
                 of: item.baseKey, partition: Slot(of: item.baseKey.bytes).partition)
-            guard let base = replica.load(item.baseKey, hash, &context), item.isBased(on: base)
+            guard let base = replica.load(item.baseKey, hash, context), item.isBased(on: base)
             else {
                 _ = context.send(DeltaBaseMissingMessage(), id, to: peer)
                 continue
@@ -173,8 +173,8 @@ package struct PeerBatchHandler {
                     record.size == bytes.count
                 else { return false }
                 serveAccept(
-                    id, record, replica.store.hash(of: record), item.suffix, from: sender, &context,
-                    &replica)
+                    id, record, replica.store.hash(of: record), item.suffix, from: sender, context,
+                    replica)
                 return true
             }
             guard isValid else { return false }
@@ -186,12 +186,12 @@ package struct PeerBatchHandler {
     @inline(__always)
     private func serveAccept(
         _ id: UInt64, _ record: RecordView, _ hash: KeyHash, _ suffix: AcceptBatchMessage.Suffix,
-        from sender: (id: NodeID, epoch: UInt64, outbox: Outbox), _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        from sender: (id: NodeID, epoch: UInt64, outbox: Outbox), _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let reply =
             context.admits(epoch: sender.epoch, for: hash.partition)
-            ? replica.accept(record, hash, suffix.admission, replies: suffix.replies, &context)
+            ? replica.accept(record, hash, suffix.admission, replies: suffix.replies, context)
             : .notOwner(epoch: context.epoch)
         if case .accepted = reply {
             sender.outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
@@ -202,7 +202,7 @@ package struct PeerBatchHandler {
 
     /// Returns nil for a node that is no longer a peer, whose frames are ignored.
     @inline(__always)
-    private func outbox(of peer: NodeID, _ context: borrowing NodeContext) -> Outbox? {
+    private func outbox(of peer: NodeID, _ context: NodeContext) -> Outbox? {
         guard let index = context.peers.position(of: peer) else { return nil }
         return context.peers.all[index].outbox
     }

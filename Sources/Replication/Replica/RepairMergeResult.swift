@@ -22,9 +22,9 @@ struct RepairMergeResult {
 
 extension LocalReplica {
     /// Whether a record from another owner can be merged now. If not, it must be copied again.
-    mutating func admits(
+    func admits(
         copy record: RecordView, _ hash: KeyHash, from sender: PurgeHorizon,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> Bool {
         guard horizons.admits(record.clock, of: record.partition, from: sender) else {
             context.metrics.tombstoneGC.rejectedCopies += 1
@@ -41,7 +41,7 @@ extension LocalReplica {
         // Ending the promise may need this replica, so recovery does not wait for long.
         return partitions.isRecovering(hash.partition)
             && promises.isHeld(hash, since: context.now.instant - context.timeouts.operation)
-            && markProvisional(Key(Array(record.key)), hash)
+            && markProvisional(GrepvineKey(Array(record.key)), hash)
     }
 
     /// Returns the admission of `size` bytes of records that anti-entropy has fetched.
@@ -57,10 +57,10 @@ extension LocalReplica {
     /// Merges concatenated records from another owner, whose purge horizons were `horizons` when it
     /// sent them. Returns nil at the first record that is malformed or belongs to an unexpected
     /// partition; the records before it remain merged.
-    mutating func mergeCopies(
+    func mergeCopies(
         _ bytes: UnsafeRawBufferPointer, from horizons: HorizonList,
         collectingKeyHashes: Bool = false, admission: WriteAdmission = .ordinary,
-        accepts: (Partition) -> Bool, _ context: inout NodeContext
+        accepts: (Partition) -> Bool, _ context: NodeContext
     ) -> RepairMergeResult? {
         var remaining = bytes
         var merged = RepairMergeResult()
@@ -73,7 +73,7 @@ extension LocalReplica {
             }
             merge(
                 copy: record, from: horizons[record.partition], admission: admission, &merged,
-                &context)
+                context)
             remaining = UnsafeRawBufferPointer(rebasing: remaining[record.size...])
         }
         return merged

@@ -19,7 +19,7 @@ package struct StoreMaintenance {
     private static let sliceInterval = Duration.milliseconds(2)
 
     /// Starts a new cycle. Called every 100 ms, which leaves time for 50 slices.
-    mutating func beginCycle(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+    mutating func beginCycle(_ store: inout RecordStore, _ context: NodeContext) {
         store.releaseIdleSpare()
         store.tickEviction()
         store.tickCompression()
@@ -34,7 +34,7 @@ package struct StoreMaintenance {
         if context.configuration.indexesForGrep { store.tickIndexing() }
     }
 
-    mutating func runSlice(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+    mutating func runSlice(_ store: inout RecordStore, _ context: NodeContext) {
         let past = context.safeExpiryCutoff()
         if compactionBudget > 0 {
             let done = store.compact(budget: 32 << 10, now: past)
@@ -56,17 +56,17 @@ package struct StoreMaintenance {
     /// Applies the worker's result, if there is one, and gives an idle worker its next job.
     mutating func compress(
         after result: CompressionJob.Result?, _ store: inout RecordStore,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         if let result { store.apply(result) } else if isCompressing { return }
         let job = store.nextCompressionJob()
         isCompressing = job != nil
-        if let job { context.effects.append(.compress(job)) }
+        if let job { context.perform(.compress(job)) }
     }
 
     /// Updates whether this node may evict, which depends on the other members' settings.
     private func updateEvictionMode(
-        _ store: inout RecordStore, _ context: borrowing NodeContext
+        _ store: inout RecordStore, _ context: NodeContext
     ) {
         let policy = context.limits.eviction
         store.setEvictionPolicy(

@@ -59,7 +59,7 @@ package struct FastPathReplies: ~Copyable {
     }
 }
 
-extension Entry {
+extension GrepvineEntry {
     /// Copies the value of a record.
     package init(_ record: RecordView, mayBeStale: Bool) {
         self.init(

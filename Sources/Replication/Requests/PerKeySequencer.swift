@@ -34,7 +34,7 @@ package struct PerKeySequencer {
         var next = 0
         /// The newest version that the connection has written to the key since this queue was
         /// created.
-        var lastWritten = Version.zero
+        var lastWritten = GrepvineVersion.zero
         /// Whether the latest request has failed.
         var hasFailed = false
 
@@ -57,7 +57,7 @@ package struct PerKeySequencer {
     package private(set) var bytes = 0
 
     /// Returns the queue ID for a connection and key. It is never 0.
-    package static func queueID(of session: UInt64, _ key: Key) -> UInt64 {
+    package static func queueID(of session: UInt64, _ key: GrepvineKey) -> UInt64 {
         queueID(of: session, key.bytes.span.bytes)
     }
 
@@ -96,7 +96,7 @@ package struct PerKeySequencer {
     ///
     /// - Parameter version: The version that the request wrote, or `.zero`.
     package mutating func complete(
-        _ queueID: UInt64, wrote version: Version, hasFailed: Bool = false
+        _ queueID: UInt64, wrote version: GrepvineVersion, hasFailed: Bool = false
     ) {
         guard !queues.isEmpty, let index = queues.index(forKey: queueID) else {
             return busy.remove(queueID)
@@ -127,7 +127,7 @@ package struct PerKeySequencer {
     /// - Parameter deadline: The deadline of a request that starts now. After a failure, the wait
     ///   counts instead, so that a long queue does not time out once for each request.
     package mutating func takeReady(until deadline: Instant) -> (
-        waiting: QueuedRequest, after: Version
+        waiting: QueuedRequest, after: GrepvineVersion
     )? {
         guard let queueID = ready.popLast(), let index = queues.index(forKey: queueID),
             var waiting = queues.values[index].first
@@ -192,7 +192,7 @@ package struct PerKeySequencer {
 
 extension Request {
     /// The key by which this request is ordered; nil unless it reads or writes a single key.
-    package var orderedKey: Key? {
+    package var orderedKey: GrepvineKey? {
         switch self {
         case .trackedGet(let key, _): key
         case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
@@ -223,7 +223,7 @@ extension Request {
 
 extension Response {
     /// The version that this response reports for a write or atomic command; otherwise `.zero`.
-    var version: Version {
+    var version: GrepvineVersion {
         switch self {
         case .written(let receipt): receipt.version
         case .atomic(_, let version): version

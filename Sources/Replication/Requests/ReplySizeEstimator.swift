@@ -19,8 +19,8 @@ package struct ReplySizeEstimator {
     /// as this node knows. Also true while the same connection has a request for the key in flight,
     /// which may grow the collection.
     package func mayBeChunked(
-        _ key: UnsafeRawBufferPointer, readBy session: UInt64, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ key: UnsafeRawBufferPointer, readBy session: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard context.replies.order.isIdle(PerKeySequencer.queueID(of: session, key.bytes)) else {
             return true
@@ -33,7 +33,7 @@ package struct ReplySizeEstimator {
 
     /// Remembers that a read found a chunked collection under a key that this node does not own.
     package mutating func recordChunkedKey(
-        _ key: Key, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let partition = Partition(of: key)
         guard !context.isOwner(of: partition) else { return }
@@ -46,8 +46,8 @@ package struct ReplySizeEstimator {
     /// removals are not batched with commands that would have the whole batch rejected. A command
     /// that may have a large reply waits for its own turn in the `MemoryBudget`.
     package func takeCommands(
-        toBatchWith command: AtomicCommand, _ key: Key, _ id: RequestID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        toBatchWith command: AtomicCommand, _ key: GrepvineKey, _ id: RequestID,
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> [(operation: AtomicCommand, id: RequestID)] {
         let growth = replica.store.isShortOfSpace ? command.growth : nil
         var (count, replySize) = (0, 0)
@@ -75,7 +75,7 @@ package struct ReplySizeEstimator {
             let size = replica.workSize(of: next, on: key)
             work += size
             guard work <= Self.maxBatchWork, isLarge || size < MemoryBudget.largeSize else { break }
-            replySize += expectedReplySize(of: next, on: key, &context, &replica)
+            replySize += expectedReplySize(of: next, on: key, context, replica)
             guard replySize < context.budget.minLargeSize, growth == nil || next.growth == growth
             else {
                 break
@@ -87,16 +87,16 @@ package struct ReplySizeEstimator {
 
     /// Estimates the memory in bytes that the reply to a single-key command takes.
     package func expectedReplySize(
-        of command: AtomicCommand, on key: Key, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        of command: AtomicCommand, on key: GrepvineKey, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Int {
         var estimate = ReplyEstimate()
-        add(command, on: key, to: &estimate, &context, &replica)
+        add(command, on: key, to: &estimate, context, replica)
         return estimate.bytes
     }
 
     package func estimate(
-        _ transaction: Transaction, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ transaction: Transaction, _ context: NodeContext, _ replica: LocalReplica
     ) -> ReplyEstimate {
         var estimate = ReplyEstimate()
         for arguments in transaction.commands {
@@ -104,7 +104,7 @@ package struct ReplySizeEstimator {
             let command = AtomicCommand([Array(name.utf8)] + arguments.dropFirst(2))
             guard ReadExtent(of: command) != nil else { continue }
             for position in TransactionContext.keyPositions(of: arguments) {
-                add(command, on: Key(arguments[position]), to: &estimate, &context, &replica)
+                add(command, on: GrepvineKey(arguments[position]), to: &estimate, context, replica)
             }
         }
         return estimate
@@ -112,8 +112,8 @@ package struct ReplySizeEstimator {
 
     /// Adds the reply to a command to an estimate.
     package func add(
-        _ command: AtomicCommand, on key: Key, to estimate: inout ReplyEstimate,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ command: AtomicCommand, on key: GrepvineKey, to estimate: inout ReplyEstimate,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard
             replica.store.hasLargeRecords || replica.store.chunks > 0 || !remoteChunkedKeys.isEmpty,
@@ -121,7 +121,7 @@ package struct ReplySizeEstimator {
         else { return }
         for command in command.batchedCommands ?? [command] {
             guard let extent = ReadExtent(of: command) else { continue }
-            let size = valueSize(of: key, &context, &replica)
+            let size = valueSize(of: key, context, replica)
             var bytes = size.map(extent.replySize) ?? context.limits.maxUnencodedReplyBytes
             if size == nil || extent == .unknown, bytes >= context.budget.minLargeSize {
                 let read = ReplySizes.Read(key: key, command: command.name)
@@ -133,7 +133,7 @@ package struct ReplySizeEstimator {
     }
 
     /// Returns the size of the local copy of a value; nil for a chunked collection on other nodes.
-    private func valueSize(of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica)
+    private func valueSize(of key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica)
         -> ValueSize?
     {
         if let size = context.replies.sizes.ofValues[key] { return size }
@@ -143,7 +143,7 @@ package struct ReplySizeEstimator {
             let record = replica.store.find(bytes, hash)
             return (hash, record?.contentType.isChunked ?? false, record?.valueLength ?? 0)
         }
-        guard isChunked, let root = replica.localValue(of: key, &context) else {
+        guard isChunked, let root = replica.localValue(of: key, context) else {
             return remoteChunkedKeys.contains(hash) ? nil : ValueSize(bytes: length)
         }
         let size = ValueSize(of: root)

@@ -17,7 +17,7 @@ package struct StartupWait {
     }
 
     /// Whether requests must still wait.
-    package func holdsRequests(_ context: borrowing NodeContext) -> Bool {
+    package func holdsRequests(_ context: NodeContext) -> Bool {
         let others = (context.topology?.members ?? []).map(\.id).filter { $0 != context.id }
         let isConnecting = others.contains {
             !context.isReachable($0) && !unreached.contains($0)

@@ -83,9 +83,10 @@ package struct ClusterSetting: Sendable {
         }
     }
 
-    /// Returns the level that needs the most replies. `Consistency` lists the weakest first.
-    @Sendable private static func strongest(_ levels: [Consistency]) -> Consistency {
-        Consistency.allCases.last(where: levels.contains) ?? .quorum
+    /// Returns the level that needs the most replies. `GrepvineConsistency` lists the weakest first.
+    @Sendable private static func strongest(_ levels: [GrepvineConsistency]) -> GrepvineConsistency
+    {
+        GrepvineConsistency.allCases.last(where: levels.contains) ?? .quorum
     }
 }
 

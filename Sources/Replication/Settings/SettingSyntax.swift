@@ -10,21 +10,21 @@ package struct SettingSyntax<Value>: Sendable {
     package var isInRange: @Sendable (Value) -> Bool = { _ in true }
 }
 
-extension SettingSyntax<Eviction> {
+extension SettingSyntax<NodeEviction> {
     static var eviction: Self {
         Self(
             expected: "noeviction, s3fifo or volatile-s3fifo",
-            parse: { Eviction(rawValue: $0.lowercased()) },
+            parse: { NodeEviction(rawValue: $0.lowercased()) },
             format: { $0.rawValue })
     }
 }
 
-extension SettingSyntax<Consistency> {
+extension SettingSyntax<GrepvineConsistency> {
     static var consistency: Self {
-        let levels = Consistency.allCases.map { $0.rawValue.lowercased() }
+        let levels = GrepvineConsistency.allCases.map { $0.rawValue.lowercased() }
         return Self(
             expected: "one of these levels: " + levels.joined(separator: ", "),
-            parse: { Consistency($0) }, format: { $0.rawValue.lowercased() })
+            parse: { GrepvineConsistency($0) }, format: { $0.rawValue.lowercased() })
     }
 }
 

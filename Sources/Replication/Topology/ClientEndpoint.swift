@@ -45,8 +45,8 @@ struct ClientEndpoint: Hashable, Sendable {
     }
 
     /// Returns the address for clients of a node that its peers reach at `address`.
-    func replacing(_ address: Address) -> Address {
-        Address(host: host ?? address.host, port: port ?? address.port)
+    func replacing(_ address: GrepvineAddress) -> GrepvineAddress {
+        GrepvineAddress(host: host ?? address.host, port: port ?? address.port)
     }
 }
 
@@ -58,7 +58,7 @@ extension NodeContext {
     }
 
     /// The address and Redis port at which clients reach this node.
-    package var ownEndpoint: (address: Address, respPort: UInt16) {
+    package var ownEndpoint: (address: GrepvineAddress, respPort: UInt16) {
         let own = ClientEndpoint(configuration)
         return (own.replacing(configuration.address), own.respPort ?? configuration.respPort)
     }
@@ -85,8 +85,8 @@ extension NodeContext {
 
 extension NodeConfiguration {
     /// Throws if `clientHost` is too long to be gossiped beside the process name.
-    package func validateClientHost() throws(Failure) {
+    package func validateClientHost() throws(GrepvineFailure) {
         guard let length = clientHost?.utf8.count, length > 180 else { return }
-        throw Failure(.badRequest, "the client host is \(length) bytes, the limit is 180")
+        throw GrepvineFailure(.badRequest, "the client host is \(length) bytes, the limit is 180")
     }
 }

@@ -21,7 +21,7 @@ package struct ClusterFormation {
     /// its other members still list this node.
     package var abandonedCluster: (id: NodeID, until: Instant)?
     /// The seeds that serve only to join again. Their addresses may later belong to strangers.
-    package var temporarySeeds: [Address] = []
+    package var temporarySeeds: [GrepvineAddress] = []
     /// Whether the node stops or starts again because the cluster has removed it.
     private var isRemoved = false
     /// When enough nodes to form a cluster became visible.
@@ -42,21 +42,21 @@ package struct ClusterFormation {
     private static let onlyJoins: UInt64 = 2
 
     /// Forms a single-node cluster if no seeds are configured.
-    package mutating func formAlone(_ context: inout NodeContext) -> Topology? {
-        context.configuration.seeds.isEmpty ? form([context.ownMember], &context) : nil
+    package mutating func formAlone(_ context: NodeContext) -> Topology? {
+        context.configuration.seeds.isEmpty ? form([context.ownMember], context) : nil
     }
 
     /// Forms the cluster if the expected number of nodes see one another and this node has the
     /// lowest ID. Does nothing if a visible node belongs to a cluster to which a seed may lead.
     package mutating func formIfReady(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     )
         -> Topology?
     {
         guard context.topology == nil else { return nil }
         guard let expected = context.configuration.expectedNodes else {
             view = Self.onlyJoins
-            updateMetadata(&context, replica)
+            updateMetadata(context, replica)
             return nil
         }
         let alive = context.gossip.members.filter { $0.id != context.id && $0.liveness == .alive }
@@ -69,13 +69,13 @@ package struct ClusterFormation {
         let ids = (others.map(\.id) + [context.id]).sorted()
         let isComplete = ids.count >= expected && missingInitialMembers(context).isEmpty
         view = isComplete ? Self.view(of: ids) : 0
-        updateMetadata(&context, replica)
+        updateMetadata(context, replica)
         enoughNodesSince = view == 0 ? nil : enoughNodesSince ?? context.now.instant
         guard view != 0, ids.first == context.id,
             others.allSatisfy({ $0.metadata.viewDigest == view }), !waits(for: alive, context)
         else { return nil }
         let members = [context.ownMember] + others.map { Member($0) }
-        return form(members.sorted { $0.id < $1.id }, &context)
+        return form(members.sorted { $0.id < $1.id }, context)
     }
 
     /// Whether a node has no cluster and may take part in forming one.
@@ -84,7 +84,7 @@ package struct ClusterFormation {
     }
 
     /// The initial members that this node does not see alive.
-    private func missingInitialMembers(_ context: borrowing NodeContext) -> [String] {
+    private func missingInitialMembers(_ context: NodeContext) -> [String] {
         let names = context.gossip.members.filter { $0.liveness == .alive }.flatMap {
             [$0.name, ClientEndpoint.process(in: $0.metadata)]
         }
@@ -93,7 +93,7 @@ package struct ClusterFormation {
 
     /// Whether to delay forming the cluster for seed nodes that do not respond, for the settings of
     /// the other nodes, or for a visible cluster that may have this node as a member.
-    private func waits(for others: [MemberSnapshot], _ context: borrowing NodeContext) -> Bool {
+    private func waits(for others: [MemberSnapshot], _ context: NodeContext) -> Bool {
         guard let since = enoughNodesSince, context.now.instant < since + Self.seedGracePeriod
         else {
             return false
@@ -104,7 +104,7 @@ package struct ClusterFormation {
     }
 
     /// Whether this node has found a cluster and asks to be admitted as a new member.
-    package func wantsToJoin(_ context: borrowing NodeContext) -> Bool {
+    package func wantsToJoin(_ context: NodeContext) -> Bool {
         foreignTopology != nil && context.topology == nil && context.configuration.replaces == nil
             && replacementTarget(context) == nil
     }
@@ -114,7 +114,7 @@ package struct ClusterFormation {
     ///
     /// If all seed nodes have restarted, their seeds lead only to each other. They recognise their
     /// cluster by its members having exactly those seeds outside it.
-    package static func seedClusters(_ context: borrowing NodeContext) -> Set<NodeID> {
+    package static func seedClusters(_ context: NodeContext) -> Set<NodeID> {
         let seeds = context.gossip.seedMembers
         var clusters = Set(seeds.map(\.metadata.clusterID))
         if context.gossip.unreachableSeeds.isEmpty {
@@ -130,13 +130,13 @@ package struct ClusterFormation {
 
     /// Gossips the hash of the live seed nodes outside this node's cluster, for `seedClusters`.
     /// Must be called periodically.
-    package mutating func updateViewOfSeeds(_ context: inout NodeContext) {
+    package mutating func updateViewOfSeeds(_ context: NodeContext) {
         guard let cluster = context.topology?.clusterID else { return }
         let outside = context.gossip.seedMembers.filter {
             $0.liveness.isLive && $0.metadata.clusterID != cluster
         }
         view = outside.isEmpty ? 0 : Self.view(of: outside.map(\.id))
-        if view != context.gossip.metadata.viewDigest { context.events.append(.metadataChanged) }
+        if view != context.gossip.metadata.viewDigest { context.emit(.metadataChanged) }
     }
 
     /// Hashes sorted node IDs to a non-zero value.
@@ -144,7 +144,7 @@ package struct ClusterFormation {
         ids.reduce(0x51) { FastHash.fold($0 ^ $1.high, $1.low ^ 0xe703_7ed1_a0b4_28db) } | 1
     }
 
-    private mutating func form(_ members: [Member], _ context: inout NodeContext) -> Topology {
+    private mutating func form(_ members: [Member], _ context: NodeContext) -> Topology {
         let clusterID = NodeID(high: generator.next(), low: generator.next())
         // The highest replication factor wins, so that no node gets fewer copies than it asked for.
         let peers = context.peers
@@ -195,7 +195,7 @@ extension Member {
 extension ClusterFormation {
     /// Whether `new` is a newer topology of this node's cluster that this node can adopt. A node
     /// that it leaves out adopts it only after it has given up all of its partitions.
-    package mutating func accepts(_ new: Topology, _ context: inout NodeContext) -> Bool {
+    package mutating func accepts(_ new: Topology, _ context: NodeContext) -> Bool {
         if let current = context.topology {
             // Survivors that bypass the council change the low half of the ID.
             let isFork =
@@ -231,14 +231,14 @@ extension ClusterFormation {
         }
         guard new.position(of: context.id) == nil else { return true }
         guard let current = context.topology else {
-            observeCluster(new, &context)
+            observeCluster(new, context)
             return false
         }
         let isDismissed = current.member(context.id).map { $0.state != .leaving } ?? false
         guard current.partitions(ownedBy: context.id).isEmpty,
             !isDismissed || !context.areMembersDisposable
         else {
-            handleRemoval(from: current, by: new, &context)
+            handleRemoval(from: current, by: new, context)
             return false
         }
         return true
@@ -248,25 +248,25 @@ extension ClusterFormation {
     /// other stops, and its records stay on disk, because they may be the last copy of partitions
     /// that the cluster has given up.
     private mutating func handleRemoval(
-        from topology: Topology, by new: Topology, _ context: inout NodeContext
+        from topology: Topology, by new: Topology, _ context: NodeContext
     ) {
         guard !isRemoved else { return }
         isRemoved = true
         let wasLeaving = topology.member(context.id)?.state == .leaving
         if !wasLeaving, context.areMembersDisposable {
             context.log(.warning, "rejoining", ["reason": "the cluster has removed this node"])
-            return context.effects.append(.rejoin(through: new.members.map(\.address)))
+            return context.perform(.rejoin(through: new.members.map(\.address)))
         }
         let reason =
             "node \(context.configuration.name) is no longer a member of cluster"
             + " \(topology.cluster); to join again, start it with an empty data directory"
         context.log(wasLeaving ? .info : .error, "member-removed", ["reason": .text(reason)])
-        context.effects.append(wasLeaving ? .shutDown : .halt(reason))
+        context.perform(wasLeaving ? .shutDown : .halt(reason))
     }
 
     /// Replaces the topology by one that `accepts` has approved.
     package mutating func adopt(
-        _ new: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ new: Topology, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let isFirst = context.topology == nil
         context.topology = new
@@ -321,7 +321,7 @@ extension ClusterFormation {
     }
 
     /// Requests the topology from each live member that gossips a newer one.
-    package mutating func pullNewerTopology(_ context: inout NodeContext) {
+    package mutating func pullNewerTopology(_ context: NodeContext) {
         for member in context.gossip.members
         where member.id != context.id && member.liveness == .alive {
             let theirs = member.metadata.clusterID
@@ -330,11 +330,11 @@ extension ClusterFormation {
                 guard theirs == topology.clusterID, member.metadata.topologyEpoch > topology.epoch
                 else { continue }
             }
-            pullTopology(from: member.id, &context)
+            pullTopology(from: member.id, context)
         }
     }
 
-    package mutating func pullTopology(from peer: NodeID, _ context: inout NodeContext) {
+    package mutating func pullTopology(from peer: NodeID, _ context: NodeContext) {
         let lastPull = lastPullAt[peer] ?? .start
         guard context.peers[peer]?.isConnected == true,
             context.now.instant >= lastPull + context.timeouts.retry
@@ -346,9 +346,9 @@ extension ClusterFormation {
     /// Allows an immediate new topology request to the peer, after it has replied or disconnected.
     package mutating func stopWaiting(for peer: NodeID) { lastPullAt[peer] = nil }
 
-    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
         if context.topology == nil {
-            pullNewerTopology(&context)
+            pullNewerTopology(context)
         } else {
             context.sendTopology(to: peer)
         }
@@ -357,17 +357,17 @@ extension ClusterFormation {
     package mutating func linkDown(_ peer: NodeID) { stopWaiting(for: peer) }
 
     /// Pulls the topology from a member that announces a newer epoch.
-    package mutating func onTopologyAnnouncement(
-        _ announcement: TopologyAnnouncement, from peer: NodeID, _ context: inout NodeContext
+    package mutating func handleTopologyAnnouncement(
+        _ announcement: TopologyAnnouncement, from peer: NodeID, _ context: NodeContext
     ) {
         guard let topology = context.topology, announcement.clusterID == topology.clusterID,
             announcement.epoch > topology.epoch
         else { return }
-        pullTopology(from: peer, &context)
+        pullTopology(from: peer, context)
     }
 
     /// Refreshes the metadata that this node gossips about itself.
-    package func updateMetadata(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    package func updateMetadata(_ context: NodeContext, _ replica: LocalReplica) {
         var metadata = context.gossip.metadata
         metadata.respPort = context.configuration.respPort
         metadata.httpPort = context.configuration.httpPort
@@ -409,7 +409,7 @@ extension Topology {
 /// previous boot are rejected.
 extension ClusterFormation {
     /// Records the topology of a cluster that this node is not a member of, if it may join it.
-    private mutating func observeCluster(_ cluster: Topology, _ context: inout NodeContext) {
+    private mutating func observeCluster(_ cluster: Topology, _ context: NodeContext) {
         let names = [context.configuration.name, context.configuration.replaces]
         guard
             cluster.clusterID == foreignTopology?.clusterID
@@ -424,7 +424,7 @@ extension ClusterFormation {
     }
 
     /// The member that this node would replace, whether it is dead or alive.
-    func replacementTarget(_ context: borrowing NodeContext) -> Member? {
+    func replacementTarget(_ context: NodeContext) -> Member? {
         guard let members = foreignTopology?.members else { return nil }
         for name in [context.configuration.replaces, context.configuration.name].compactMap(\.self)
         {
@@ -440,7 +440,7 @@ extension ClusterFormation {
 
     /// The member that this node would replace, once it has been dead or departed for two gossip
     /// probe intervals; nil until then.
-    private func replaceableMember(_ context: borrowing NodeContext) -> Member? {
+    private func replaceableMember(_ context: NodeContext) -> Member? {
         let now = context.now.instant
         guard let member = replacementTarget(context), let seen = context.gossip.member(member.id)
         else {
@@ -455,7 +455,7 @@ extension ClusterFormation {
 
     /// The state with which this node must restart to replace a dead member; nil if no member can
     /// be replaced yet.
-    package func replacementState(_ context: inout NodeContext) -> PersistedNodeState? {
+    package func replacementState(_ context: NodeContext) -> PersistedNodeState? {
         guard let member = replaceableMember(context) else { return nil }
         let known = max(member.bootEpoch, context.gossip.member(member.id)?.bootEpoch ?? 0)
         let started = UInt64(max(1, context.now.wall.milliseconds))
@@ -475,7 +475,7 @@ extension ClusterFormation {
 /// Status messages of a node without a topology, for `/readyz`, client errors and the log.
 extension ClusterFormation {
     /// The error message for requests to a node without a topology.
-    package func notReadyMessage(_ context: borrowing NodeContext) -> String {
+    package func notReadyMessage(_ context: NodeContext) -> String {
         guard !context.configuration.staysOut else {
             return "this node has left the cluster, and joins again only with another --join-id"
         }
@@ -483,7 +483,7 @@ extension ClusterFormation {
     }
 
     /// Describes what the node is waiting for and what the operator can do about it.
-    func statusMessage(_ context: borrowing NodeContext) -> String {
+    func statusMessage(_ context: NodeContext) -> String {
         if let cluster = foreignTopology { return nonMemberStatus(cluster, context) }
         let silent = seedDiagnoses.map { "; \($0.seed): \($0.text)" }.joined()
         guard let expected = context.configuration.expectedNodes else {
@@ -501,7 +501,7 @@ extension ClusterFormation {
             + " (\(seen.shortList))" + silent
     }
 
-    private func nonMemberStatus(_ cluster: Topology, _ context: borrowing NodeContext) -> String {
+    private func nonMemberStatus(_ cluster: Topology, _ context: NodeContext) -> String {
         let configuration = context.configuration
         if let replaced = replacementTarget(context), let seen = context.gossip.member(replaced.id)
         {
@@ -533,7 +533,7 @@ extension ClusterFormation {
 
     /// Logs the status every 30 seconds, after diagnosing any unresponsive seeds. The first warning
     /// comes after 10 seconds, or immediately if this node cannot join the cluster it has found.
-    package mutating func logStatusIfDue(_ context: inout NodeContext) {
+    package mutating func logStatusIfDue(_ context: NodeContext) {
         let isOutside = foreignTopology != nil
         if statusLog?.isOutside != isOutside {
             let delay = isOutside && !wantsToJoin(context) ? Duration.zero : .seconds(10)
@@ -542,13 +542,13 @@ extension ClusterFormation {
         guard let again = statusLog?.again, again <= context.now.instant else { return }
         statusLog = (isOutside, context.now.instant + .seconds(30))
         let silent = isOutside ? [] : context.gossip.unreachableSeeds
-        guard silent.isEmpty else { return context.effects.append(.diagnoseSeeds(silent)) }
-        onSeedsDiagnosed([], &context)
+        guard silent.isEmpty else { return context.perform(.diagnoseSeeds(silent)) }
+        handleSeedsDiagnosed([], context)
     }
 
     /// Logs the status together with the diagnoses of unresponsive seeds.
-    package mutating func onSeedsDiagnosed(
-        _ diagnoses: [SeedDiagnosis], _ context: inout NodeContext
+    package mutating func handleSeedsDiagnosed(
+        _ diagnoses: [SeedDiagnosis], _ context: NodeContext
     ) {
         guard context.topology == nil else { return }
         self.seedDiagnoses = []
@@ -560,7 +560,7 @@ extension ClusterFormation {
             LogEvent.Field(name: "\($0.seed)", value: .text($0.text))
         }
         self.seedDiagnoses = diagnoses
-        context.effects.append(.log(event))
+        context.perform(.log(event))
     }
 }
 

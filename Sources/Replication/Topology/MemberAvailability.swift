@@ -17,7 +17,7 @@ package enum MemberAvailability: Int, Comparable {
 extension NodeContext {
     /// The node to report to Redis Cluster clients as the partition's master: the first owner with
     /// the best availability. Nil if no owner is available.
-    package func master(of partition: Partition, _ replica: borrowing LocalReplica) -> NodeID? {
+    package func master(of partition: Partition, _ replica: LocalReplica) -> NodeID? {
         var best: (id: NodeID, availability: MemberAvailability)?
         for owner in topology?.establishedOwners(of: partition) ?? [] {
             let availability = self.availability(of: owner, replica)
@@ -34,7 +34,7 @@ extension NodeContext {
     /// only if the master precedes it among the owners, which rules out a cycle of redirections
     /// between nodes that disagree. A plan changes that order, so a present or future owner does
     /// not redirect until the partition has its final owners.
-    package func redirectionTarget(for partition: Partition, _ replica: borrowing LocalReplica)
+    package func redirectionTarget(for partition: Partition, _ replica: LocalReplica)
         -> NodeID?
     {
         guard !routes.isPreferredOwner(of: partition), let master = master(of: partition, replica)
@@ -50,7 +50,7 @@ extension NodeContext {
 
     /// The MOVED error for a slot; nil if this node serves it. If no owner is reachable, a command
     /// runs on this node, which reports the failure.
-    package func redirection(for slot: Slot, _ replica: borrowing LocalReplica) -> String? {
+    package func redirection(for slot: Slot, _ replica: LocalReplica) -> String? {
         guard let target = redirectionTarget(for: slot.partition, replica),
             let owner = topology?.member(target)
         else { return nil }
@@ -59,7 +59,7 @@ extension NodeContext {
     }
 
     /// Returns a member's availability. A peer without a Redis port counts as unavailable.
-    package func availability(of member: NodeID, _ replica: borrowing LocalReplica)
+    package func availability(of member: NodeID, _ replica: LocalReplica)
         -> MemberAvailability
     {
         if member == id { return replica.isInSync ? .inSync : .recovering }
@@ -77,7 +77,7 @@ extension NodeContext {
 
     /// The address and Redis port at which clients reach a member now, which may differ from those
     /// recorded in the topology.
-    package func endpoint(of member: Member) -> (address: Address, respPort: UInt16) {
+    package func endpoint(of member: Member) -> (address: GrepvineAddress, respPort: UInt16) {
         guard member.id != id else { return ownEndpoint }
         guard let seen = gossip.member(member.id), seen.metadataVersion > 0 else {
             return (member.address, member.respPort)

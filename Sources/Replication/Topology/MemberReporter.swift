@@ -10,7 +10,7 @@ package struct MemberReporter {
 
     package init() {}
 
-    private func report(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
+    private func report(_ context: NodeContext, _ replica: LocalReplica)
         -> MemberReport
     {
         MemberReport(
@@ -25,29 +25,29 @@ package struct MemberReporter {
     }
 
     package func linkUp(
-        _ peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        sendReport(to: peer, &context, replica)
+        sendReport(to: peer, context, replica)
     }
 
     package func sendReport(
-        to peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        to peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        send(report(context, replica), to: peer, &context)
+        send(report(context, replica), to: peer, context)
     }
 
     package mutating func broadcastIfChanged(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let report = report(context, replica)
         guard report != lastBroadcast else { return }
         lastBroadcast = report
         for peer in context.peers.all where peer.isConnected {
-            send(report, to: peer.id, &context)
+            send(report, to: peer.id, context)
         }
     }
 
-    private func send(_ report: MemberReport, to peer: NodeID, _ context: inout NodeContext) {
+    private func send(_ report: MemberReport, to peer: NodeID, _ context: NodeContext) {
         var message = MemberReportMessage(report)
         for (member, marker) in context.progress.peers
         where member == peer || !context.isReachable(member) {
@@ -59,7 +59,7 @@ package struct MemberReporter {
     /// Stores a peer's report. Returns true if it shows that this node has started from an old copy
     /// of its data directory.
     package func handle(
-        _ message: MemberReportMessage, from peer: NodeID, _ context: inout NodeContext
+        _ message: MemberReportMessage, from peer: NodeID, _ context: NodeContext
     )
         -> Bool
     {
@@ -79,8 +79,8 @@ package struct MemberReporter {
 
     /// Applies the members' limit on values, logs a new difference in settings, and reports any
     /// change to the peers. Must be called periodically.
-    package mutating func tick(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
-        broadcastIfChanged(&context, replica)
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        broadcastIfChanged(context, replica)
         guard let comparison = SettingsComparison(context) else { return }
         context.clusterMaxValueSize = comparison.maxValueSize
         let problem = comparison.problem

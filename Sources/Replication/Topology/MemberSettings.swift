@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// The settings of one member that affect data on the other members (docs/design/topology.md).
 struct MemberSettings: Equatable {
-    var eviction: Eviction
+    var eviction: NodeEviction
     /// The memory limit in bytes; nil for none.
     var maxMemory: Int?
     var maxValueSize: Int
@@ -27,7 +27,7 @@ package struct SettingsComparison {
     private var others: [(id: NodeID, name: String, report: MemberReport)] = []
 
     /// Returns nil if the node has no topology.
-    package init?(_ context: borrowing NodeContext) {
+    package init?(_ context: NodeContext) {
         guard let topology = context.topology else { return nil }
         (self.topology, areMembersDisposable) = (topology, context.areMembersDisposable)
         (id, own) = (context.id, MemberSettings(context.configuration))

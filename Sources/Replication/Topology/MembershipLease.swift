@@ -21,7 +21,7 @@ package struct MembershipLease {
     }
 
     /// The length of the members' leases, which is the removal delay; nil if they have none.
-    package static func length(_ context: borrowing NodeContext) -> Duration? {
+    package static func length(_ context: NodeContext) -> Duration? {
         let settings = context.configuration.rebalance
         guard settings.autoRemoveQuorum == .majority, context.limits.eviction == .s3fifo,
             context.gossip.metadata.isDiskless, let members = context.topology?.members
@@ -51,7 +51,7 @@ package struct MembershipLease {
     /// Applies a topology. A new member has had no time to ask or to be asked, so its admission
     /// counts as a grant in both directions. A restart does not.
     package mutating func adopt(
-        _ new: Topology, after old: Topology?, _ context: inout NodeContext
+        _ new: Topology, after old: Topology?, _ context: NodeContext
     ) {
         renewedAt = renewedAt.filter { new.member($0.key.voter) != nil }
         if old == nil ? new.member(context.id)?.bootEpoch == context.bootEpoch : isHeld {
@@ -59,18 +59,18 @@ package struct MembershipLease {
                 renew(Grant(voter: member.id), requestedAt: context.now.instant)
             }
         }
-        if old == nil { isHeld = !mayHaveBeenRemoved(context) } else { update(&context) }
+        if old == nil { isHeld = !mayHaveBeenRemoved(context) } else { update(context) }
     }
 
     /// Must be called periodically, and after a pause of the process.
-    package mutating func update(_ context: inout NodeContext) {
+    package mutating func update(_ context: NodeContext) {
         guard context.topology != nil, isHeld == mayHaveBeenRemoved(context) else { return }
         isHeld.toggle()
         context.log(isHeld ? .info : .warning, isHeld ? "membership-renewed" : "membership-expired")
-        context.events.append(.leaseChanged)
+        context.emit(.leaseChanged)
     }
 
-    private func mayHaveBeenRemoved(_ context: borrowing NodeContext) -> Bool {
+    private func mayHaveBeenRemoved(_ context: NodeContext) -> Bool {
         guard let length = Self.length(context), let topology = context.topology,
             topology.member(context.id) != nil
         else { return false }
@@ -83,14 +83,14 @@ package struct MembershipLease {
         // In a small cluster, the majority has a quorum of every partition's owners.
         let owners = topology.ownersPerPartition
         return Self.canDecide(council, without: valid)
-            && topology.members.count - Consistency.quorum.required(of: council.count)
-                > owners - Consistency.quorum.required(of: owners)
+            && topology.members.count - GrepvineConsistency.quorum.required(of: council.count)
+                > owners - GrepvineConsistency.quorum.required(of: owners)
     }
 
     /// Whether the members of a council that have made none of these grants are a majority.
     private static func canDecide(_ council: [NodeID], without grants: [Grant]) -> Bool {
         council.count { member in !grants.contains { $0.voter == member } }
-            >= Consistency.quorum.required(of: council.count)
+            >= GrepvineConsistency.quorum.required(of: council.count)
     }
 }
 
@@ -117,7 +117,7 @@ struct LeaseGrants {
     /// Extends a member's lease, unless this node has forgotten its votes, has voted to remove the
     /// member, or is about to.
     mutating func grant(
-        to member: NodeID, _ context: borrowing NodeContext
+        to member: NodeID, _ context: NodeContext
     ) -> MembershipLease.Grant? {
         if context.configuration.plantedBugs.contains(.renewedLease) {
             return MembershipLease.Grant(voter: context.id)
@@ -132,7 +132,7 @@ struct LeaseGrants {
 
     /// Stops granting leases to the members that a proposal removes, and returns whether the
     /// earlier grants have run out. A member that leaves has given up its partitions already.
-    mutating func revoke(outside next: Topology, _ context: borrowing NodeContext) -> Bool {
+    mutating func revoke(outside next: Topology, _ context: NodeContext) -> Bool {
         guard let length = MembershipLease.length(context), let topology = context.topology else {
             return true
         }

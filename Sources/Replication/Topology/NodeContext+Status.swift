@@ -5,18 +5,18 @@ import GrepvineStorage
 /// Status reports about this node's view of the cluster.
 extension NodeContext {
     /// The status of the topology's members and of other nodes known through gossip, sorted by ID.
-    package func memberStatuses(_ replica: borrowing LocalReplica) -> [MemberStatus] {
+    package func memberStatuses(_ replica: LocalReplica) -> [GrepvineMember] {
         var ids = Set(topology?.members.map(\.id) ?? [])
         // Omit dead nodes that are not part of the topology.
         ids.formUnion(gossip.members.filter { topology == nil || $0.liveness.isLive }.map(\.id))
         return ids.sorted().map { status(of: $0, replica) }
     }
 
-    private func status(of node: NodeID, _ replica: borrowing LocalReplica) -> MemberStatus {
+    private func status(of node: NodeID, _ replica: LocalReplica) -> GrepvineMember {
         let seen = gossip.member(node)
         let member = topology?.member(node)
         let isSelf = node == id
-        var status = MemberStatus(
+        var status = GrepvineMember(
             id: node, name: seen?.name ?? member?.name ?? "",
             address: seen?.address ?? member?.address ?? configuration.address,
             respPort: seen?.metadata.respPort ?? member?.respPort ?? 0,
@@ -38,7 +38,7 @@ extension NodeContext {
     }
 
     /// Explains where a key is stored; nil without a topology.
-    package func placement(of key: Key, _ replica: borrowing LocalReplica) -> Response? {
+    package func placement(of key: GrepvineKey, _ replica: LocalReplica) -> Response? {
         guard let topology else { return nil }
         if let failure = failure(ofKey: key.bytes) { return .failure(failure) }
         let slot = Slot(of: key)
@@ -157,7 +157,7 @@ extension NodeContext {
 
 extension NodeHealth {
     /// Creates a summary with the key count and the memory usage.
-    package init(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica) {
+    package init(_ context: NodeContext, _ replica: LocalReplica) {
         self.init()
         keys = replica.ownedKeys(context)
         memory = replica.store.usedBytes

@@ -5,12 +5,12 @@ import GrepvineTransport
 /// any reply that depends on it is sent, and is cleared when the node adopts a newer topology.
 package struct RegisterVotes: Hashable, Sendable {
     /// The highest ballot promised. Proposals with lower ballots are rejected.
-    var promised = Version.zero
+    var promised = GrepvineVersion.zero
     var accepted: Proposal?
 
     /// A topology that was proposed under a ballot.
     struct Proposal: Hashable, Sendable {
-        var ballot: Version
+        var ballot: GrepvineVersion
         var topology: Topology
     }
 

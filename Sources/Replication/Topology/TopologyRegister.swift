@@ -19,7 +19,7 @@ package struct TopologyRegister {
     }
 
     private var round: Round?
-    private var highestBallot = Version.zero
+    private var highestBallot = GrepvineVersion.zero
     private var leases = LeaseGrants()
     /// No round starts before this time, so that competing proposers take turns.
     private var backoffEnd = Instant.start
@@ -34,12 +34,12 @@ package struct TopologyRegister {
     package init(previousBootDeadline: Instant) { self.previousBootDeadline = previousBootDeadline }
 
     /// Whether `propose` may be called.
-    package func isIdle(_ context: borrowing NodeContext) -> Bool {
+    package func isIdle(_ context: NodeContext) -> Bool {
         round == nil && backoffEnd <= context.now.instant
     }
 
     /// Abandons the round for the epoch that has just been decided, and clears the votes for it.
-    package mutating func adopt(_ new: Topology, _ context: inout NodeContext) {
+    package mutating func adopt(_ new: Topology, _ context: NodeContext) {
         leases.adopt(new, now: context.now.instant)
         guard context.topology != nil else { return }
         (round, highestBallot, acceptedSince, backoffEnd) = (nil, .zero, nil, .start)
@@ -49,33 +49,33 @@ package struct TopologyRegister {
 
     /// Extends the membership lease of a member that has asked for it, if this node may.
     package mutating func grantLease(
-        to member: NodeID, _ context: borrowing NodeContext
+        to member: NodeID, _ context: NodeContext
     ) -> MembershipLease.Grant? {
         leases.grant(to: member, context)
     }
 
     /// Stops voting until the register has been read, because a previous boot went further than
     /// this node's state file shows.
-    package mutating func forgetVotes(_ context: inout NodeContext) {
+    package mutating func forgetVotes(_ context: NodeContext) {
         (round, context.votes, context.topologyVerifiedAt) = (nil, nil, nil)
         context.persist()
     }
 
     /// Resends requests, and starts the rounds that this node needs for itself: a read after it has
     /// lost its state (rule M4), and the completion of a proposal whose proposer has failed.
-    package mutating func tick(_ context: inout NodeContext) {
+    package mutating func tick(_ context: NodeContext) {
         guard context.topology != nil else { return }
         let now = context.now.instant
         if let deadline = round?.deadline, deadline <= now { round = nil }
-        if let resendAt = round?.resendAt, resendAt <= now { sendRequests(&context) }
+        if let resendAt = round?.resendAt, resendAt <= now { sendRequests(context) }
         if context.votes?.accepted != nil { acceptedSince = acceptedSince ?? now }
         guard isIdle(context) else { return }
         if let since = acceptedSince, since + context.timeouts.retry * 2 <= now {
             acceptedSince = now
-            return propose(nil, &context)
+            return propose(nil, context)
         }
         if context.votes == nil || context.topologyVerifiedAt == nil, previousBootDeadline <= now {
-            start(RegisterRequest(.read), wanted: nil, &context)
+            start(RegisterRequest(.read), wanted: nil, context)
         }
     }
 
@@ -84,29 +84,29 @@ package struct TopologyRegister {
     ///
     /// - Parameter awaitsLeases: Whether it removes members that may still be running.
     package mutating func propose(
-        _ topology: Topology?, awaitsLeases: Bool = false, _ context: inout NodeContext
+        _ topology: Topology?, awaitsLeases: Bool = false, _ context: NodeContext
     ) {
         let number = max(highestBallot, context.votes?.promised ?? .zero).clock.rawValue &+ 1
-        highestBallot = Version(
+        highestBallot = GrepvineVersion(
             clock: HybridTimestamp(rawValue: number),
             origin: NodeContext.origin(context.id, context.bootEpoch))
         var votes = RegisterVotes()
         votes.promised = highestBallot
         var request = RegisterRequest(.prepare, votes)
         request.awaitsLeases = awaitsLeases
-        start(request, wanted: topology, &context)
+        start(request, wanted: topology, context)
     }
 
     private mutating func start(
-        _ request: RegisterRequest, wanted: Topology?, _ context: inout NodeContext
+        _ request: RegisterRequest, wanted: Topology?, _ context: NodeContext
     ) {
         round = Round(
             request: request, id: context.nextID(), wanted: wanted,
             deadline: context.now.instant + context.timeouts.operation, resendAt: .start)
-        sendRequests(&context)
+        sendRequests(context)
     }
 
-    private mutating func sendRequests(_ context: inout NodeContext) {
+    private mutating func sendRequests(_ context: NodeContext) {
         guard let current = round else { return }
         round?.resendAt = context.now.instant + context.timeouts.retry
         // A member without votes is asked again, since it may have read the register by now.
@@ -117,7 +117,7 @@ package struct TopologyRegister {
 
     /// Handles a request as an acceptor.
     package mutating func handleRequest(
-        _ request: RegisterRequest, _ envelope: MessageEnvelope, _ context: inout NodeContext
+        _ request: RegisterRequest, _ envelope: MessageEnvelope, _ context: NodeContext
     ) {
         let epoch = envelope.header.epoch
         guard epoch >= context.epoch else { return context.sendTopology(to: envelope.sender) }
@@ -142,7 +142,7 @@ package struct TopologyRegister {
     }
 
     package mutating func handleReply(
-        _ reply: RegisterReply, _ envelope: MessageEnvelope, _ context: inout NodeContext
+        _ reply: RegisterReply, _ envelope: MessageEnvelope, _ context: NodeContext
     ) {
         guard var current = round, current.id == envelope.request,
             context.now.instant < current.deadline, let council = context.topology?.council,
@@ -154,40 +154,40 @@ package struct TopologyRegister {
         var highest = RegisterVotes()
         for votes in voters { highest.merge(votes) }
         highestBallot = max(highestBallot, highest.promised)
-        let majority = Consistency.quorum.required(of: council.count)
+        let majority = GrepvineConsistency.quorum.required(of: council.count)
         if current.request.phase == .read {
             // If a majority has lost its votes, the members together know all that is left.
             guard voters.count > council.count - majority || current.replies.count == council.count
             else { return }
-            finishRead(highest, &context)
+            finishRead(highest, context)
         } else if highest.promised > current.request.votes.promised {
-            backOff(&context)
+            backOff(context)
         } else if voters.count >= majority {
-            advance(current, accepted: highest.accepted?.topology, &context)
+            advance(current, accepted: highest.accepted?.topology, context)
         }
     }
 
     /// Makes this node a voter again. A proposal that any member has accepted may have been
     /// decided, and is completed before the node trusts its own topology.
-    private mutating func finishRead(_ highest: RegisterVotes, _ context: inout NodeContext) {
+    private mutating func finishRead(_ highest: RegisterVotes, _ context: NodeContext) {
         round = nil
         if context.votes == nil {
             context.votes = highest
             context.persist()
         }
-        if highest.accepted == nil { markVerified(&context) } else { propose(nil, &context) }
+        if highest.accepted == nil { markVerified(context) } else { propose(nil, context) }
     }
 
     private mutating func advance(
-        _ current: Round, accepted: Topology?, _ context: inout NodeContext
+        _ current: Round, accepted: Topology?, _ context: NodeContext
     ) {
         round = nil
         if let proposal = current.request.votes.accepted {
-            return context.events.append(.topologyDecided(proposal.topology))
+            return context.emit(.topologyDecided(proposal.topology))
         }
         // No proposal with a lower ballot has been decided, or can be from now on.
         guard let topology = accepted ?? current.wanted else {
-            if context.votes != nil { markVerified(&context) }
+            if context.votes != nil { markVerified(context) }
             return backoff.reset()
         }
         var next = current
@@ -198,10 +198,10 @@ package struct TopologyRegister {
             ballot: current.request.votes.promised, topology: topology)
         (next.id, next.replies) = (context.nextID(), [:])
         round = next
-        sendRequests(&context)
+        sendRequests(context)
     }
 
-    private mutating func backOff(_ context: inout NodeContext) {
+    private mutating func backOff(_ context: NodeContext) {
         round = nil
         context.metrics.rebalance.preemptedProposals += 1
         let random = FastHash.fold(context.nextID(), context.clock.origin)
@@ -209,10 +209,10 @@ package struct TopologyRegister {
         backoffEnd = context.now.instant + .milliseconds(10 + Int64(random % range))
     }
 
-    private func markVerified(_ context: inout NodeContext) {
+    private func markVerified(_ context: NodeContext) {
         guard context.topologyVerifiedAt == nil else { return }
         context.topologyVerifiedAt = context.now.instant
         context.persist()
-        context.events.append(.topologyVerified)
+        context.emit(.topologyVerified)
     }
 }

@@ -4,10 +4,10 @@ import GrepvineDistCore
 /// releases them in steps, so that neither its node nor the replicas stall.
 struct IntentReleases {
     private struct Attempt: Sendable {
-        var keys: ArraySlice<Key>
-        let ballots: [Key: Version]
+        var keys: ArraySlice<GrepvineKey>
+        let ballots: [GrepvineKey: GrepvineVersion]
         /// The keys whose writes release their intents.
-        let written: Set<Key>
+        let written: Set<GrepvineKey>
         let commit: CommitRecord.ID?
         let willRetry: Bool
     }
@@ -19,7 +19,7 @@ struct IntentReleases {
     /// Releases the first intents of an attempt, and keeps the others for `advance`.
     mutating func begin(
         _ run: RunningTransaction, willRetry: Bool, _ commitIDs: inout CommitIDPool,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard !run.ballots.isEmpty else { return }
         // If the replicas reject the write of a single-key transaction, its intent remains.
@@ -29,7 +29,7 @@ struct IntentReleases {
             written: hasWritten ? run.writes.keys : [],
             commit: run.commit, willRetry: willRetry)
         repeat {
-            guard Self.step(&attempt, &commitIDs, &context, &replica) else { return }
+            guard Self.step(&attempt, &commitIDs, context, replica) else { return }
         } while context.isSoleOwner
         if attempts.isEmpty { context.schedule(.intentReleases, after: .milliseconds(1)) }
         attempts.append(attempt)
@@ -37,24 +37,24 @@ struct IntentReleases {
 
     /// Performs the next step of the oldest attempt.
     mutating func advance(
-        _ commitIDs: inout CommitIDPool, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ commitIDs: inout CommitIDPool, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard !attempts.isEmpty else { return }
-        if !Self.step(&attempts[0], &commitIDs, &context, &replica) {
-            context.effects.append(.discard(attempts.removeFirst()))
+        if !Self.step(&attempts[0], &commitIDs, context, replica) {
+            context.perform(.discard(attempts.removeFirst()))
         }
         if !attempts.isEmpty { context.schedule(.intentReleases, after: .milliseconds(1)) }
     }
 
     /// Returns whether intents are left.
     private static func step(
-        _ attempt: inout Attempt, _ commitIDs: inout CommitIDPool, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ attempt: inout Attempt, _ commitIDs: inout CommitIDPool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         for key in attempt.keys.takeStep(keys: context.stepKeys, size: { $0.bytes.count })
         where !attempt.written.contains(key) {
             replica.releaseEverywhere(
-                attempt.ballots[key], on: key, willRetry: attempt.willRetry, &context)
+                attempt.ballots[key], on: key, willRetry: attempt.willRetry, context)
         }
         guard let commit = attempt.commit else { return !attempt.keys.isEmpty }
         guard attempt.keys.isEmpty else {
@@ -68,7 +68,7 @@ struct IntentReleases {
 
 extension NodeContext {
     /// Keeps the replicas from taking the intents of a large transaction for abandoned.
-    mutating func reportProgress(of commit: CommitRecord.ID) {
+    func reportProgress(of commit: CommitRecord.ID) {
         for member in topology?.members ?? [] where !isSoleOwner {
             _ = send(TransactionProgressMessage(commit), 0, to: member.id)
         }

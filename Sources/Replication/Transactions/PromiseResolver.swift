@@ -17,10 +17,10 @@ package struct PromiseResolver {
         var value: [UInt8] = []
         var unwritten: ArraySlice<Record> = []
         /// The keys of the commit record's parts, and those that have not been read yet.
-        var parts: [Key] = []
-        var unreadParts: ArraySlice<Key> = []
+        var parts: [GrepvineKey] = []
+        var unreadParts: ArraySlice<GrepvineKey> = []
         /// The records that have yet to be rebuilt from deltas.
-        var deltas: [Key: DeltaRecovery] = [:]
+        var deltas: [GrepvineKey: DeltaRecovery] = [:]
     }
 
     private var recoveries: [CommitRecord.ID: TransactionRecovery] = [:]
@@ -28,13 +28,13 @@ package struct PromiseResolver {
     /// recovered before the deadline.
     private var active: [CommitRecord.ID: (coordinator: NodeID, deadline: Instant)] = [:]
     /// The versions of the commit records that the last sweep has found.
-    private var swept: [Key: Version] = [:]
+    private var swept: [GrepvineKey: GrepvineVersion] = [:]
     private var nextSweep = Instant.start
 
     package init() {}
 
     package mutating func recordProgress(
-        of id: CommitRecord.ID, by coordinator: NodeID, _ context: inout NodeContext
+        of id: CommitRecord.ID, by coordinator: NodeID, _ context: NodeContext
     ) {
         active[id] = (coordinator, context.operationDeadline)
     }
@@ -45,15 +45,15 @@ package struct PromiseResolver {
 
     /// Resolves what has become overdue. Called every 100 ms.
     package mutating func tick(
-        _ proposer: borrowing Proposer, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ proposer: borrowing Proposer, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let now = context.now.instant
         active = active.filter { now < $0.value.deadline }
         guard context.isSoleOwner || context.time.isKnown else { return }
-        if nextSweep <= now { sweepCommitRecords(&context, &replica) }
+        if nextSweep <= now { sweepCommitRecords(context, replica) }
         guard !replica.promises.isIdle else { return }
         let overdue = replica.overduePromises(since: now - context.timeouts.promise, now: now)
-        for transaction in overdue.transactions { resolve(transaction, &context) }
+        for transaction in overdue.transactions { resolve(transaction, context) }
         for key in overdue.keys where !proposer.hasRound(on: key) {
             guard let ballot = replica.promisedBallot(for: key),
                 active[CommitRecord.ID(round: ballot, in: Partition(of: key))] == nil
@@ -71,7 +71,7 @@ package struct PromiseResolver {
     /// Resolves the transactions of the commit records and parts that have stayed since the last
     /// sweep. No intent leads to them if their coordinator failed just before it deleted them.
     private mutating func sweepCommitRecords(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         nextSweep = context.operationDeadline
         let earlier = swept
@@ -81,15 +81,15 @@ package struct PromiseResolver {
             swept[key] = replica.store.find(key)?.version
             // Commit records of 0.1.0 expire, and their parts do not name their transaction.
             guard swept[key] == earlier[key],
-                let stored = replica.loadRecord(key, Partition(of: key), &context),
+                let stored = replica.loadRecord(key, Partition(of: key), context),
                 stored.expiry == nil, let id = CommitRecord.ID(ofEncoded: stored.value)
             else { continue }
-            resolve(id, &context)
+            resolve(id, context)
             if key != id.key { recoveries[id]?.parts.append(key) }
         }
     }
 
-    private mutating func resolve(_ transaction: CommitRecord.ID, _ context: inout NodeContext) {
+    private mutating func resolve(_ transaction: CommitRecord.ID, _ context: NodeContext) {
         guard recoveries[transaction] == nil, active[transaction] == nil else { return }
         recoveries[transaction] = TransactionRecovery()
         // Rewriting the commit record's key under a higher Paxos ballot stops the transaction's
@@ -102,8 +102,8 @@ package struct PromiseResolver {
     /// read failed, the replica retries when it next finds the transaction's key lock (intent)
     /// overdue.
     package mutating func handleCommitRecord(
-        _ response: Response, of transaction: CommitRecord.ID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ response: Response, of transaction: CommitRecord.ID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard case .atomic(let reply, _) = response else {
             recoveries[transaction] = nil
@@ -131,14 +131,14 @@ package struct PromiseResolver {
             }
         }
         recoveries[transaction] = recovery
-        if recovery.deltas.isEmpty { continueRecovery(of: transaction, &context, &replica) }
+        if recovery.deltas.isEmpty { continueRecovery(of: transaction, context, replica) }
     }
 
     /// Handles one owner's record of a key that the commit record has as a delta.
     package mutating func handleDeltaBase(
-        _ outcome: ReadCoordinator.Outcome, of key: Key, from owner: NodeID,
-        for transaction: CommitRecord.ID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, from owner: NodeID,
+        for transaction: CommitRecord.ID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         switch recoveries[transaction]?.deltas[key]?.receive(outcome, from: owner) {
         case nil, .wait: return
@@ -147,14 +147,14 @@ package struct PromiseResolver {
         }
         recoveries[transaction]?.deltas[key] = nil
         guard recoveries[transaction]?.deltas.isEmpty == true else { return }
-        continueRecovery(of: transaction, &context, &replica)
+        continueRecovery(of: transaction, context, replica)
     }
 
     /// Handles the result of reading one part of a commit record. Parts are deleted only after all
     /// keys were written, so a missing part leaves nothing to do.
     package mutating func handleCommitPart(
         _ outcome: ReadCoordinator.Outcome, of transaction: CommitRecord.ID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         switch outcome {
         case .value(let record):
@@ -164,24 +164,24 @@ package struct PromiseResolver {
         case .failed: recoveries[transaction]?.hasFailed = true
         case .absent, .tombstone, .expired, .evicted: break
         }
-        continueRecovery(of: transaction, &context, &replica)
+        continueRecovery(of: transaction, context, replica)
     }
 
     /// Handles the outcome of one write of a recovered transaction.
     package mutating func handleRecoveryWrite(
         _ outcome: WriteCoordinator.Outcome, of transaction: CommitRecord.ID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         recoveries[transaction]?.outstanding -= 1
         if case .failed = outcome { recoveries[transaction]?.hasFailed = true }
         guard recoveries[transaction]?.outstanding == 0 else { return }
-        continueRecovery(of: transaction, &context, &replica)
+        continueRecovery(of: transaction, context, replica)
     }
 
     /// Writes the next records or reads the next part. Once all writes have succeeded, releases the
     /// intents and deletes the commit record.
     private mutating func continueRecovery(
-        of transaction: CommitRecord.ID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of transaction: CommitRecord.ID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var recovery = recoveries.removeValue(forKey: transaction),
             !recovery.hasFailed
@@ -214,14 +214,14 @@ extension NodeTimeouts {
 
 extension CommitRecord.ID {
     /// The ID by which a progress report names a Paxos round. No commit record has its index.
-    init(round ballot: Version, in partition: Partition) {
+    init(round ballot: GrepvineVersion, in partition: Partition) {
         self.init(partition: partition, index: 0, ballot: ballot)
     }
 }
 
 extension NodeContext {
     /// Deletes commit records or their parts, once all keys are written or none will be.
-    mutating func deleteCommitRecords(_ keys: [Key]) {
+    func deleteCommitRecords(_ keys: [GrepvineKey]) {
         for key in keys { write(Record(key, nil, clock.nextBallot(at: now.wall)), for: .cleanup) }
     }
 }

@@ -49,20 +49,20 @@ struct ReceiverCounts {
 extension TransactionCoordinator {
     /// Polls for the subscribers of the transaction's messages. Returns false if nothing is left to
     /// count; otherwise the transaction is evaluated again when the counts have arrived.
-    mutating func startCountingReceivers(for id: UInt64, _ context: inout NodeContext) -> Bool {
+    mutating func startCountingReceivers(for id: UInt64, _ context: NodeContext) -> Bool {
         guard let channels = transactions[id]?.messages.map(\.channel), !channels.isEmpty,
             let queries = transactions[id]?.receivers.beginRound(for: channels)
         else { return false }
-        for query in queries { context.events.append(.pollSubscribers(query, transaction: id)) }
+        for query in queries { context.emit(.pollSubscribers(query, transaction: id)) }
         return !queries.isEmpty
     }
 
     package mutating func handleSubscriberCounts(
         _ counts: [[UInt8]: Int], _ query: SubscribersQuery, for id: UInt64,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard transactions[id]?.receivers.add(counts, for: query) == true else { return }
-        evaluate(id, &context, &replica)
+        evaluate(id, context, replica)
     }
 }
 

@@ -39,21 +39,21 @@ package struct RunningTransaction: Sendable {
     /// Number of reads or writes in flight.
     var outstanding = 0
     /// The values read so far; nil for a key that has no value.
-    var values: [Key: StoredValue?] = [:]
+    var values: [GrepvineKey: StoredValue?] = [:]
     /// The versions read so far, in the form that WATCH compares.
-    var versions: [Key: Version] = [:]
-    var ballots: [Key: Version] = [:]
+    var versions: [GrepvineKey: GrepvineVersion] = [:]
+    var ballots: [GrepvineKey: GrepvineVersion] = [:]
     /// The keys of `versions`, in the order in which their reads began. Chunks are left out.
-    var readKeys: [Key] = []
+    var readKeys: [GrepvineKey] = []
     /// The sizes of the values that a blind transaction has not kept.
-    var skippedSizes: [Key: Int] = [:]
+    var skippedSizes: [GrepvineKey: Int] = [:]
     /// The records from which the deltas of the writes are computed.
-    var bases: [Key: Record] = [:]
+    var bases: [GrepvineKey: Record] = [:]
     var bytesRead = 0
     /// The most bytes that an earlier attempt has read.
     var earlierBytesRead = 0
     /// The keys that later steps will read, and the records that they will write.
-    var unread: ArraySlice<Key> = []
+    var unread: ArraySlice<GrepvineKey> = []
     var unwritten: ArraySlice<Record> = []
     /// The records that have been written, and have yet to reach this node's zone.
     var unconfirmed: ArraySlice<Record> = []
@@ -80,9 +80,9 @@ package struct RunningTransaction: Sendable {
     var writes = TransactionWrites()
     var chunks = TransactionChunkState()
     /// The version of the collection of which an earlier attempt found a chunk missing.
-    var versionWithMissingChunks: Version?
+    var versionWithMissingChunks: GrepvineVersion?
     /// The failure of a read or write in the current attempt, if any.
-    var failure: Failure?
+    var failure: GrepvineFailure?
     /// The replies of this transaction and of the followers in its group.
     var replies: [CommandReply] = []
     var rewrittenCommand: [[UInt8]]?
@@ -104,12 +104,12 @@ package struct RunningTransaction: Sendable {
 
     var transaction: Transaction { members[0].transaction }
     /// The transaction's declared keys.
-    var keys: [Key] { members[0].keys }
+    var keys: [GrepvineKey] { members[0].keys }
     var weight: Int { members[0].weight }
 
     /// Records the outcome of reading one key. Returns true once no read is outstanding.
-    mutating func recordRead(_ key: Key, _ outcome: ReadCoordinator.Outcome) -> Bool {
-        var (value, version): (StoredValue?, Version) = (nil, .zero)
+    mutating func recordRead(_ key: GrepvineKey, _ outcome: ReadCoordinator.Outcome) -> Bool {
+        var (value, version): (StoredValue?, GrepvineVersion) = (nil, .zero)
         switch outcome {
         case .value(let record):
             let isNeeded = !isBlind || record.contentType.isChunked
@@ -122,7 +122,7 @@ package struct RunningTransaction: Sendable {
         defer { outstanding -= 1 }
         guard stage == .reading else {
             if versions[key] != version.watched(hasValue: value != nil) {
-                failure = failure ?? Failure(.conflict, "a key has changed during the read")
+                failure = failure ?? GrepvineFailure(.conflict, "a key has changed during the read")
             }
             return outstanding == 1
         }

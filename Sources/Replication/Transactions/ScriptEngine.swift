@@ -29,8 +29,9 @@ extension AtomicCommand {
     ///
     /// - Parameter isDelete: Set if the script has deleted the key, even if it was missing.
     func runScript(
-        on key: Key, value: inout StoredValue?, isDelete: inout Bool, _ commandContext: Context,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        on key: GrepvineKey, value: inout StoredValue?, isDelete: inout Bool,
+        _ commandContext: Context,
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> CommandReply {
         let declined = CommandReply.error("ERR the script needs a transaction", .needsTransaction)
         guard let engine = context.scriptEngine else { return declined }
@@ -45,7 +46,7 @@ extension AtomicCommand {
             // A transaction keeps its locks for as long as it needs to read many chunks.
             chunkBytes += replica.valueLength(of: chunk, Partition(of: chunk))
             guard chunkBytes <= CommandQueue.largeRoundSize else { return nil }
-            return replica.localValue(of: chunk, &context)
+            return replica.localValue(of: chunk, context)
         } during: {
             engine.run(arguments[1], keys: [key.bytes], arguments: arguments[2...], in: &$0)
         }

@@ -88,7 +88,7 @@ struct SpaceClaim {
 
     init() {}
 
-    init(_ writes: TransactionWrites, _ context: borrowing NodeContext) {
+    init(_ writes: TransactionWrites, _ context: NodeContext) {
         // Everything but the chunks is written twice, because the commit record holds a copy.
         if writes.admission != .removal || writes.recordBytes > Self.maxSmallRemoval {
             logBytes = 2 * writes.recordBytes + writes.chunkBytes
@@ -113,7 +113,7 @@ struct SpaceClaim {
     var isGrantedEverywhere: Bool { !granted.isEmpty && granted.count == growth.count }
 
     /// Whether enough owners of every key have the space.
-    func isGranted(at level: Consistency) -> Bool {
+    func isGranted(at level: GrepvineConsistency) -> Bool {
         ownerSets.allSatisfy { owners, rule in
             owners.count { granted.contains($0) }
                 >= level.required(of: owners.count, under: rule)

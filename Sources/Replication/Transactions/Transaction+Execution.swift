@@ -3,8 +3,8 @@ package import GrepvineDistCore
 
 extension Transaction {
     /// The distinct keys that are known before execution: key arguments and watched keys.
-    package var keys: [Key] {
-        var named: [Key] = []
+    package var keys: [GrepvineKey] {
+        var named: [GrepvineKey] = []
         var database = database
         switch body {
         case .commands(let commands):
@@ -14,14 +14,16 @@ extension Transaction {
             }
         case .command(let command): named = Self.keys(of: command, in: database)
         case .script(_, let keys, _):
-            named = keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
+            named = keys.map { GrepvineKey(DatabaseKeyPrefix.prefix(database) + $0) }
         }
         // Invalid keys are skipped here and rejected when accessed, because a script may
         // use a `KEYS` entry only as a string.
-        if named.count == 1, watched.isEmpty { return Key.isValid(named[0].bytes) ? named : [] }
-        var seen: Set<Key> = []
+        if named.count == 1, watched.isEmpty {
+            return GrepvineKey.isValid(named[0].bytes) ? named : []
+        }
+        var seen: Set<GrepvineKey> = []
         return (named + watched.keys.sorted()).filter {
-            Key.isValid($0.bytes) && seen.insert($0).inserted
+            GrepvineKey.isValid($0.bytes) && seen.insert($0).inserted
         }
     }
 
@@ -35,7 +37,7 @@ extension Transaction {
     }
 
     /// The keys in which a blocking command looks for data.
-    package var awaitedKeys: [Key] {
+    package var awaitedKeys: [GrepvineKey] {
         guard case .command(let command) = body else { return [] }
         let isMove = CommandDefinition.named(command[0])?.traits.contains(.waitsForFirstKey)
         return Array(keys.prefix(isMove == true ? 1 : .max))
@@ -61,11 +63,11 @@ extension Transaction {
         }
     }
 
-    private static func keys(of command: [[UInt8]], in database: Int) -> [Key] {
+    private static func keys(of command: [[UInt8]], in database: Int) -> [GrepvineKey] {
         if let keys = scriptKeys(of: command) {
-            return keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
+            return keys.map { GrepvineKey(DatabaseKeyPrefix.prefix(database) + $0) }
         }
-        return TransactionContext.keyPositions(of: command).map { Key(command[$0]) }
+        return TransactionContext.keyPositions(of: command).map { GrepvineKey(command[$0]) }
     }
 
     /// Returns the `KEYS` of a well-formed EVAL or EVAL_RO, and nil for any other command.

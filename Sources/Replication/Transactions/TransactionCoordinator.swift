@@ -35,8 +35,8 @@ package struct TransactionCoordinator {
     /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
     /// keys that match a pattern, with an effect that asks the runtime to list them.
     package mutating func run(
-        _ transaction: Transaction, _ request: RequestID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ transaction: Transaction, _ request: RequestID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         // The reservation is counted again below, unless the transaction is refused.
         if transaction.reservedBytes > 0 {
@@ -58,22 +58,22 @@ package struct TransactionCoordinator {
             request: request, members: members, size: transaction.size,
             isBlind: transaction.isBlind, deadline: context.operationDeadline,
             isProbing: startsWithoutLocks(members, context, replica))
-        transactions[id]?.hold(0, &context)
+        transactions[id]?.hold(0, context)
         if keys.count > RunningTransaction.maxBriefKeys {
             transactions[id]?.isLong = true
-            if context.isSoleOwner { context.suspendSoleOwnership(&replica) }
+            if context.isSoleOwner { context.suspendSoleOwnership(replica) }
         }
         // A single node completes each transaction before it starts the next.
         if transactions[id]?.isProbing == true || context.isSoleOwner {
-            beginAttempt(id, &context, &replica)
+            beginAttempt(id, context, replica)
         } else {
-            enqueue(id, &context, &replica)
+            enqueue(id, context, replica)
         }
     }
 
     private func startsWithoutLocks(
-        _ members: [TransactionGroup.Member], _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ members: [TransactionGroup.Member], _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         let transaction = members[0].transaction
         if transaction.blockTimeout != nil {
@@ -89,32 +89,32 @@ package struct TransactionCoordinator {
     }
 
     private mutating func enqueue(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let members = transactions[id]?.members else { return }
-        var (keys, seen) = (members[0].keys, Set<Key>())
+        var (keys, seen) = (members[0].keys, Set<GrepvineKey>())
         if members.count > 1 { keys = members.flatMap(\.keys).filter { seen.insert($0).inserted } }
         transactionQueue.add(id, keys: keys, weight: members.reduce(0) { $0 + $1.weight })
-        joinGroupInProgress(id, &context, &replica)
+        joinGroupInProgress(id, context, replica)
     }
 
     /// Starts a transaction whose turn has come. Waiting does not count towards its timeout, unless
     /// the transactions before it are failing.
     package mutating func startQueued(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
         guard !run.followsFailure || context.now.instant < run.deadline else {
-            return finishTransaction(id, .failure(.queueTimeout), &context, &replica)
+            return finishTransaction(id, .failure(.queueTimeout), context, replica)
         }
         transactions[id]?.renewDeadline(context)
-        refreshSpaceReports(&context)
-        beginAttempt(id, &context, &replica)
+        refreshSpaceReports(context)
+        beginAttempt(id, context, replica)
     }
 
     /// Begins an attempt by reading the declared keys of the transaction and of its followers.
     private mutating func beginAttempt(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let keys = formGroup(ledBy: id, context, replica)
         guard let run = transactions[id] else { return }
@@ -122,46 +122,47 @@ package struct TransactionCoordinator {
             var bytes = 0
             for key in keys { bytes += replica.valueLength(of: key, Partition(of: key)) }
             let isTooLarge = bytes > context.limits.maxTransactionReads
-            guard !isTooLarge, bytes <= run.allowance(&context) else {
-                return stop(id, at: isTooLarge ? .reads : .allowance, &context, &replica)
+            guard !isTooLarge, bytes <= run.allowance(context) else {
+                return stop(id, at: isTooLarge ? .reads : .allowance, context, replica)
             }
-            run.hold(bytes, &context)
+            run.hold(bytes, context)
         }
         transactions[id]?.removalBound = HybridTimestamp(
             context.now.wall + (.zero - ReadPath.maxTimestampLag))
-        read(more: keys.sorted(), for: id, &context, &replica)
+        read(more: keys.sorted(), for: id, context, replica)
     }
 
     /// Reads distinct keys that the attempt has not read yet.
     private mutating func read(
-        more keys: [Key], for id: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        more keys: [GrepvineKey], for id: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let count = (transactions[id]?.values.count ?? 0) + keys.count
         guard count <= context.limits.maxTransactionKeys else {
             let text =
                 "transaction accesses \(count) keys, the limit is"
                 + " \(context.limits.maxTransactionKeys) (client-memory); nothing was written"
-            return finishTransaction(id, .failure(Failure(.tooLarge, text)), &context, &replica)
+            return finishTransaction(
+                id, .failure(GrepvineFailure(.tooLarge, text)), context, replica)
         }
-        transactions[id]?.beginReading(keys, &context, &replica)
-        continueReading(id, &context, &replica)
+        transactions[id]?.beginReading(keys, context, replica)
+        continueReading(id, context, replica)
     }
 
     /// Reads the next keys, or executes the transaction if none is left or a read has failed.
     private mutating func continueReading(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard transactions[id]?.bytesKept ?? 0 <= context.limits.maxTransactionReads else {
-            return stop(id, at: .reads, &context, &replica)
+            return stop(id, at: .reads, context, replica)
         }
         guard var run = transactions.removeValue(forKey: id) else { return }
         guard !run.unread.isEmpty, run.failure == nil else {
             transactions[id] = run
             guard run.stage == .validating else {
-                return verifyIntents(of: id, &context, &replica)
+                return verifyIntents(of: id, context, replica)
             }
-            return conclude(id, run.failure, &context, &replica)
+            return conclude(id, run.failure, context, replica)
         }
         // The reads of a single node finish at once, and each further step would nest its calls.
         let isLocal = context.isSoleOwner
@@ -182,7 +183,7 @@ package struct TransactionCoordinator {
             }
         }
         transactions[id] = run
-        reportProgress(of: run, &context)
+        reportProgress(of: run, context)
         for key in keys {
             let wasAbsent = run.stage == .validating && run.versions[key] == .zero
             let bound = wasAbsent ? run.removalBound : run.transaction.watched[key]?.removalBound
@@ -197,10 +198,10 @@ package struct TransactionCoordinator {
     /// the first intent before the last was granted, and will then have rewritten the key of the
     /// commit record. That key is read first, because not every transaction writes it.
     private mutating func verifyIntents(
-        of id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let commit = transactions[id]?.commitToVerify(context) else {
-            return evaluate(id, &context, &replica)
+            return evaluate(id, context, replica)
         }
         context.read(
             commit.key, under: nil, for: .transaction(id, commit, removalBound: nil),
@@ -208,14 +209,14 @@ package struct TransactionCoordinator {
     }
 
     /// Keeps the replicas from recovering a large transaction while it performs its next step.
-    private func reportProgress(of run: RunningTransaction, _ context: inout NodeContext) {
+    private func reportProgress(of run: RunningTransaction, _ context: NodeContext) {
         if run.isLarge, let commit = run.commit { context.reportProgress(of: commit) }
     }
 
     /// Handles the outcome of reading one of the transaction's keys.
     package mutating func run(
-        _ id: UInt64, reading key: Key, _ outcome: ReadCoordinator.Outcome,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, reading key: GrepvineKey, _ outcome: ReadCoordinator.Outcome,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         if case .failed(let quorumFailure) = outcome {
             transactions[id]?.failure = context.failure(for: quorumFailure)
@@ -223,9 +224,9 @@ package struct TransactionCoordinator {
         if InternalKey.contains(key.bytes), let commit = transactions[id]?.commit, key == commit.key
         {
             guard outcome.version ?? .zero < commit.ballot else {
-                return retryAfterConflict(id, &context, &replica)
+                return retryAfterConflict(id, context, replica)
             }
-            return evaluate(id, &context, &replica)
+            return evaluate(id, context, replica)
         }
         if case .value(let record) = outcome, record.value.count >= context.limits.minDeltaSize,
             !context.isSoleOwner
@@ -234,37 +235,37 @@ package struct TransactionCoordinator {
         }
         // Mutate in place: copying thousands of values once per key would take seconds.
         guard transactions[id]?.recordRead(key, outcome) == true else { return }
-        takeNextStep(id, &context, &replica)
+        takeNextStep(id, context, replica)
     }
 
     /// Continues after the reads or writes of a step. A large transaction lets other work go first.
     package mutating func takeNextStep(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let stage = transactions[id]?.stage else { return }
         if transactions[id]?.isLong == true, context.slice.isOver {
             return context.postpone(.stepDue(id))
         }
         guard stage != .reading, stage != .validating else {
-            return continueReading(id, &context, &replica)
+            return continueReading(id, context, replica)
         }
-        continueWriting(id, &context, &replica)
+        continueWriting(id, context, replica)
     }
 
     /// Executes the transaction once all reads have finished.
     mutating func evaluate(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         if let failure = transactions[id]?.checkChunks() {
-            return conclude(id, failure, &context, &replica)
+            return conclude(id, failure, context, replica)
         }
-        guard let execution = executeBriefly(id, &context, &replica) else { return }
-        handle(execution, of: id, &context, &replica)
+        guard let execution = executeBriefly(id, context, replica) else { return }
+        handle(execution, of: id, context, replica)
     }
 
     /// Returns the result of a run on the node's thread; nil if the transaction ends or is long.
     private mutating func executeBriefly(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) -> TransactionExecution? {
         guard let run = transactions[id] else { return nil }
         let isUnchanged = run.transaction.watched.allSatisfy {
@@ -272,49 +273,49 @@ package struct TransactionCoordinator {
         }
         guard isUnchanged else {
             transactions[id]?.replies = [.null]
-            finishTransaction(id, .atomic(.ok, .zero), &context, &replica)
+            finishTransaction(id, .atomic(.ok, .zero), context, replica)
             return nil
         }
         if !run.isLong, run.chunks.bytes <= RunningTransaction.maxBriefBytes,
             run.discoveryTime <= context.briefRunTime
         {
-            let execution = TransactionTask(id, run, isBrief: true, &context)
+            let execution = TransactionTask(id, run, isBrief: true, context)
                 .execute(context.scriptEngine, clock: context.configuration.cpuClock) {
-                    replica.localValue(of: $0, &context)
+                    replica.localValue(of: $0, context)
                 }
             if execution.meter.exceeded != .time { return execution }
         }
-        beginLongRun(id, &context, &replica)
+        beginLongRun(id, context, replica)
         return nil
     }
 
     /// Continues after a run. Depending on the result, the transaction reads more keys, replies or
     /// commits.
     private mutating func handle(
-        _ execution: TransactionExecution, of id: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ execution: TransactionExecution, of id: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         transactions[id]?.group.truncate(to: execution.replies.count - 1)
         if let old = transactions[id]?.provisional, transactions[id]?.isLong == true {
-            context.effects.append(.discard(old))
+            context.perform(.discard(old))
         }
         transactions[id]?.provisional = execution.provisional
         // A script may have looped only because this node has no copy of a key.
         if let limit = execution.meter.exceeded,
             limit != .time || execution.assumedPartitions.allSatisfy({ context.isOwner(of: $0) })
         {
-            return stop(id, at: limit, &context, &replica)
+            return stop(id, at: limit, context, replica)
         }
         if let selection = execution.neededListing, let request = transactions[id]?.request {
-            cancel(id, &context, &replica)
-            return context.effects.append(.listKeys(selection, request))
+            cancel(id, context, replica)
+            return context.perform(.listKeys(selection, request))
         }
         guard execution.isComplete else {
             return rerun(
-                id, with: execution.neededKeys, after: execution.meter.time, &context, &replica)
+                id, with: execution.neededKeys, after: execution.meter.time, context, replica)
         }
-        transactions[id]?.record(execution, &context)
-        if startCountingReceivers(for: id, &context) { return }
+        transactions[id]?.record(execution, context)
+        if startCountingReceivers(for: id, context) { return }
         guard var run = transactions.removeValue(forKey: id) else { return }
         let changes = execution.changes
         let hasChanges = !changes.isEmpty || execution.writes != nil
@@ -330,56 +331,56 @@ package struct TransactionCoordinator {
             if run.isProbing, run.readKeys.count > 1, !willBlock {
                 transactions[id]?.stage = .validating
                 transactions[id]?.unread = run.readKeys[...]
-                return continueReading(id, &context, &replica)
+                return continueReading(id, context, replica)
             }
-            return conclude(id, nil, &context, &replica)
+            return conclude(id, nil, context, replica)
         }
-        guard !run.isProbing else { return beginLocking(id, &context, &replica) }
+        guard !run.isProbing else { return beginLocking(id, context, replica) }
         if run.transaction.tracking != .none {
-            context.events.append(
+            context.emit(
                 .trackedWritesBegan(run.writes.records.map(\.key), session: run.request.session))
         }
-        beginWriting(id, &context, &replica)
+        beginWriting(id, context, replica)
     }
 
     /// Starts a transaction again with locks, after it has read without them.
     private mutating func beginLocking(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         // It may now have to wait for a transaction that waits for the worker.
         longRuns.removeAll { $0 == id }
         transactions[id]?.isProbing = false
         transactions[id]?.reset()
-        guard context.isSoleOwner else { return enqueue(id, &context, &replica) }
-        beginAttempt(id, &context, &replica)
+        guard context.isSoleOwner else { return enqueue(id, context, replica) }
+        beginAttempt(id, context, replica)
     }
 
     /// Ends an attempt that wrote all of its records or, with a failure, none of them.
     private mutating func conclude(
-        _ id: UInt64, _ failure: Failure?, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, _ failure: GrepvineFailure?, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        deleteObsoleteChunks(of: run, isCommitted: failure == nil, &context, replica)
+        deleteObsoleteChunks(of: run, isCommitted: failure == nil, context, replica)
         if let failure {
-            if failure.code == .conflict { return retryAfterConflict(id, &context, &replica) }
+            if failure.code == .conflict { return retryAfterConflict(id, context, replica) }
             dissolveGroup(ledBy: id)
             // The failure may be due to a follower, so the leader tries again alone.
             return !run.group.isEmpty && context.now.instant < run.deadline
-                ? pause(id, for: .zero, &context, &replica)
-                : finishTransaction(id, .failure(failure), &context, &replica)
+                ? pause(id, for: .zero, context, replica)
+                : finishTransaction(id, .failure(failure), context, replica)
         }
-        finishTransaction(id, .atomic(.ok, .zero), &context, &replica)
+        finishTransaction(id, .atomic(.ok, .zero), context, replica)
     }
 
     /// Releases the transaction's locks (intents) on the keys that it does not write, its commit
     /// ID and its reserved memory. A write releases the lock on its own key.
     private mutating func releaseIntents(
-        _ id: UInt64, willRetry: Bool = false, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, willRetry: Bool = false, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        releases.begin(run, willRetry: willRetry, &commitIDs, &context, &replica)
+        releases.begin(run, willRetry: willRetry, &commitIDs, context, replica)
         context.deleteCommitRecords(run.commitParts.map(\.key))
         spaceReservations.release(run.space)
         transactions[id]?.commitParts = []
@@ -389,17 +390,16 @@ package struct TransactionCoordinator {
     }
 
     package mutating func continueReleases(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
-        releases.advance(&commitIDs, &context, &replica)
+        releases.advance(&commitIDs, context, replica)
     }
 
     /// Removes a transaction that has written nothing, without a reply.
-    mutating func cancel(_ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica)
-    {
-        releaseIntents(id, &context, &replica)
+    mutating func cancel(_ id: UInt64, _ context: NodeContext, _ replica: LocalReplica) {
+        releaseIntents(id, context, replica)
         if let run = transactions.removeValue(forKey: id) { context.budget.release(run.holder) }
-        if executing == id { context.effects.append(.cancelExecution) }
+        if executing == id { context.perform(.cancelExecution) }
         transactionQueue.remove(id)
     }
 
@@ -409,26 +409,26 @@ package struct TransactionCoordinator {
     /// - Parameter isResolved: False if writes of the transaction may still be applied. Its key
     ///   locks (intents) then remain, and the replicas complete or abort it.
     private mutating func finishTransaction(
-        _ id: UInt64, _ response: Response, isResolved: Bool = true, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, _ response: Response, isResolved: Bool = true, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
-        if isResolved { releaseIntents(id, &context, &replica) }
+        if isResolved { releaseIntents(id, context, replica) }
         guard let run = transactions.removeValue(forKey: id) else { return }
-        if run.isLong { context.effects.append(.discard(run)) }
+        if run.isLong { context.perform(.discard(run)) }
         spaceReservations.release(run.space)
         var hasSucceeded = false
         if case .atomic = response {
             hasSucceeded = true
             for (channel, payload) in run.messages {
-                context.events.append(.publish(payload, to: channel))
+                context.emit(.publish(payload, to: channel))
             }
         }
         // If it is certain that nothing was written, the followers stay queued.
         let followers = hasSucceeded || !isResolved ? run.group.followers[...] : []
-        let ids = reply(response, to: run, followedBy: followers, &context)
+        let ids = reply(response, to: run, followedBy: followers, context)
         if run.transaction.tracking != .none {
             let tracked = TrackedTransaction(run, succeeded: hasSucceeded)
-            context.events.append(.trackedTransactionFinished(tracked))
+            context.emit(.trackedTransactionFinished(tracked))
         }
         // In reverse order, no follower becomes ready before it is removed.
         let successors = ids.reversed().flatMap { transactionQueue.remove($0) }
@@ -440,21 +440,22 @@ package struct TransactionCoordinator {
     /// Restarts a transaction that lost a conflict without writing anything, after a randomised
     /// exponential backoff. Gives up at the deadline.
     private mutating func retryAfterConflict(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         context.metrics.atomicCommandRetries += 1
         // Writers could otherwise starve a transaction that only reads.
         if let run = transactions[id], run.isProbing, run.conflicts > 0 || run.isLong {
             transactions[id]?.conflicts = 0
             transactions[id]?.discoveryTime = .zero
-            return beginLocking(id, &context, &replica)
+            return beginLocking(id, context, replica)
         }
         guard let run = transactions[id], context.now.instant < run.deadline else {
             let text =
                 "timed out retrying after conflicts with concurrent writes; nothing was written"
-            return finishTransaction(id, .failure(Failure(.conflict, text)), &context, &replica)
+            return finishTransaction(
+                id, .failure(GrepvineFailure(.conflict, text)), context, replica)
         }
-        releaseIntents(id, willRetry: true, &context, &replica)
+        releaseIntents(id, willRetry: true, context, replica)
         transactions[id]?.conflicts += 1
         transactions[id]?.discoveryTime = .zero
         // The backoff is measured in round trips, because distant nodes take longer to resolve a
@@ -464,38 +465,38 @@ package struct TransactionCoordinator {
         let longest = Backoff(from: roundTrip * 2, to: limit).delay(doublings: run.conflicts)
         let random = FastHash.fold(context.nextID(), context.clock.origin)
         let roundTrips = 1 + random % UInt64((longest / roundTrip).rounded())
-        pause(id, for: roundTrip * Int(roundTrips), &context, &replica)
+        pause(id, for: roundTrip * Int(roundTrips), context, replica)
     }
 
     private mutating func pause(
-        _ id: UInt64, for duration: Duration, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, for duration: Duration, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
-        releaseIntents(id, &context, &replica)
+        releaseIntents(id, context, replica)
         transactions[id]?.reset()
         transactions[id]?.isPaused = true
         context.schedule(.transactionRetry(id), after: duration)
     }
 
     package mutating func resumeTransaction(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        if run.stage == .reserving { return repeatSpaceQueries(of: id, &context, &replica) }
+        if run.stage == .reserving { return repeatSpaceQueries(of: id, context, replica) }
         guard run.isPaused else { return }
         transactions[id]?.isPaused = false
-        beginAttempt(id, &context, &replica)
+        beginAttempt(id, context, replica)
     }
 
     /// Cancels the transactions of a disconnected client. Those that have started to write, alone
     /// or in a group, continue but do not retry.
     package mutating func sessionClosed(
-        _ session: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in transactions.filter({ $1.request.session == session }).keys.sorted() {
             transactions[id]?.deadline = context.now.instant
             guard let run = transactions[id], run.canBeCancelled, leaveGroup(id) else { continue }
-            cancel(id, &context, &replica)
+            cancel(id, context, replica)
             if run.transaction.blockTimeout != nil {
                 context.reply(.atomic(EmptyResult().reply, .zero), to: run.request)
             }
@@ -505,18 +506,18 @@ package struct TransactionCoordinator {
     /// Deletes the chunks that an attempt has made obsolete: those it dropped if it committed, and
     /// those it added if it wrote nothing.
     private func deleteObsoleteChunks(
-        of run: RunningTransaction, isCommitted: Bool, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        of run: RunningTransaction, isCommitted: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard isCommitted else {
             for chunk in run.writes.chunks where !run.canBeCancelled {
                 guard let (key, name) = InternalKey.parseChunk(chunk.key.bytes) else { continue }
-                replica.deleteChunks([name], of: key, &context)
+                replica.deleteChunks([name], of: key, context)
             }
             return
         }
         for (key, names) in run.writes.droppedChunks {
-            replica.deleteChunks(names, of: key, &context)
+            replica.deleteChunks(names, of: key, context)
         }
     }
 }
@@ -525,30 +526,30 @@ package struct TransactionCoordinator {
 /// a time, while their keys stay locked.
 extension TransactionCoordinator {
     private mutating func beginLongRun(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         transactions[id]?.isLong = true
         dissolveGroup(ledBy: id)
         guard !context.isSoleOwner else {
             // The locks of a sole owner are not logged, so the transaction takes them again.
-            releaseIntents(id, &context, &replica)
-            context.suspendSoleOwnership(&replica)
-            return beginLocking(id, &context, &replica)
+            releaseIntents(id, context, replica)
+            context.suspendSoleOwnership(replica)
+            return beginLocking(id, context, replica)
         }
         transactions[id]?.stage = .executing
         if !longRuns.contains(id) { longRuns.append(id) }
-        advanceLongRuns(&context)
+        advanceLongRuns(context)
         guard longRuns.first != id else {
-            if let run = transactions[id] { reportProgress(of: run, &context) }
+            if let run = transactions[id] { reportProgress(of: run, context) }
             return
         }
-        releaseIntents(id, &context, &replica)
+        releaseIntents(id, context, replica)
         transactions[id]?.reset()
         transactions[id]?.stage = .waitingForWorker
     }
 
     /// Lets the first transaction that still needs the worker read its keys, or starts its run.
-    private mutating func advanceLongRuns(_ context: inout NodeContext) {
+    private mutating func advanceLongRuns(_ context: NodeContext) {
         longRuns.removeAll { transactions[$0].map { !$0.mayRunAgain } ?? true }
         guard executing == nil, let id = longRuns.first, let run = transactions[id] else { return }
         if run.stage == .waitingForWorker {
@@ -559,31 +560,31 @@ extension TransactionCoordinator {
         } else if run.stage == .executing {
             executing = id
             context.metrics.longTransactionRuns += 1
-            let task = TransactionTask(id, run, isBrief: false, &context)
-            context.effects.append(.execute(task))
+            let task = TransactionTask(id, run, isBrief: false, context)
+            context.perform(.execute(task))
         }
     }
 
     /// Handles the result of `NodeEffect.execute`.
     package mutating func finishLongRun(
-        _ execution: TransactionExecution, of id: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ execution: TransactionExecution, of id: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard executing == id else { return }
         executing = nil
-        defer { advanceLongRuns(&context) }
+        defer { advanceLongRuns(context) }
         guard transactions[id]?.stage == .executing else { return }
         transactions[id]?.stage = .reading
         // A conflict may still follow, and the time of the run does not count against its retries.
         if transactions[id]?.conflicts == 0 {
             transactions[id]?.deadline = context.operationDeadline + execution.meter.time
         }
-        handle(execution, of: id, &context, &replica)
+        handle(execution, of: id, context, replica)
     }
 
     /// Reports the progress of long runs. Called every 100 ms.
-    package mutating func tick(_ context: inout NodeContext) {
-        advanceLongRuns(&context)
+    package mutating func tick(_ context: NodeContext) {
+        advanceLongRuns(context)
         if executing != nil, nextProgressReport <= context.now.instant,
             let commit = longRuns.first.flatMap({ transactions[$0]?.commit })
         {
@@ -611,7 +612,7 @@ extension LocalReplica {
     private static let remoteValueEstimate = 8 << 10
 
     /// The expected size in bytes of a value that a transaction is about to read.
-    func expectedLength(of key: Key, _ context: borrowing NodeContext) -> Int {
+    func expectedLength(of key: GrepvineKey, _ context: NodeContext) -> Int {
         let partition = Partition(of: key)
         return context.isOwner(of: partition)
             ? valueLength(of: key, partition) : Self.remoteValueEstimate
@@ -659,23 +660,23 @@ extension RunningTransaction {
     var bytesKept: Int { isBlind ? 0 : bytesRead }
 
     /// The ID of the commit record that must be read before a run, if any; see `verifyIntents`.
-    func commitToVerify(_ context: borrowing NodeContext) -> CommitRecord.ID? {
+    func commitToVerify(_ context: NodeContext) -> CommitRecord.ID? {
         let isSlow = context.now.instant - lockedAt > context.timeouts.promise * 3 / 4
         return isSlow && ballots.count > 1 && failure == nil && !context.isSoleOwner ? commit : nil
     }
 
     /// Gives a transaction that has waited for others its whole time.
-    mutating func renewDeadline(_ context: borrowing NodeContext) {
+    mutating func renewDeadline(_ context: NodeContext) {
         deadline =
             context.now.instant + context.timeouts.operation * (1 + weight / Self.maxStepKeys)
     }
 
     /// Keeps the result of a complete run.
-    mutating func record(_ execution: TransactionExecution, _ context: inout NodeContext) {
+    mutating func record(_ execution: TransactionExecution, _ context: NodeContext) {
         (replies, messages) = (execution.replies, execution.messages)
         rewrittenCommand = execution.rewrittenCommand
         bytesRead += execution.chunkBytes
-        hold(bytesKept + execution.meter.bytes, &context)
+        hold(bytesKept + execution.meter.bytes, context)
     }
 
     /// Keeps a record that was read, so that its next version can be sent as a delta.
@@ -687,20 +688,20 @@ extension RunningTransaction {
     }
 
     /// The limit for one run. A long block gets enough time for ordinary commands.
-    func timeLimit(_ context: borrowing NodeContext) -> Duration {
+    func timeLimit(_ context: NodeContext) -> Duration {
         let limit = context.timeouts.script
         guard case .commands(let commands) = transaction.body else { return limit }
         return limit + min(Duration.microseconds(30 * commands.count), limit * 6)
     }
 
     /// Maximum bytes that the transaction may add and publish. Its arguments exist already.
-    func maxGrowth(_ context: borrowing NodeContext) -> Int {
+    func maxGrowth(_ context: NodeContext) -> Int {
         let limit = max(context.limits.clientMemory / 2, 2 * context.clusterMaxValueSize)
         return min(RecordStore.maxBatchSize, max(limit, size))
     }
 
     /// The bytes that the transaction may take now without waiting.
-    func allowance(_ context: inout NodeContext) -> Int {
+    func allowance(_ context: NodeContext) -> Int {
         guard mayWait, context.budget.isShort || !context.hasFewPendingReplies else { return .max }
         if context.hasFewPendingReplies, context.budget.hasRoom(for: holder) { return .max }
         return MemoryBudget.largeSize + 2 * size + bytesKept
@@ -708,7 +709,7 @@ extension RunningTransaction {
     }
 
     /// Counts the transaction's arguments and `bytes` more in the budget, unless they are small.
-    func hold(_ bytes: Int, _ context: inout NodeContext) {
+    func hold(_ bytes: Int, _ context: NodeContext) {
         let total = max(size + bytes, transaction.reservedBytes)
         if total >= MemoryBudget.smallSize { context.budget.hold(total, for: holder) }
     }
@@ -719,13 +720,13 @@ extension TransactionCoordinator {
     /// Ends a transaction that has exceeded a limit before it has written anything. If it only
     /// lacks memory, it starts again with a reservation.
     mutating func stop(
-        _ id: UInt64, at limit: RunMeter.Limit, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, at limit: RunMeter.Limit, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
         guard run.group.isEmpty else {
             dissolveGroup(ledBy: id)
-            return pause(id, for: .zero, &context, &replica)
+            return pause(id, for: .zero, context, replica)
         }
         let text: String
         switch limit {
@@ -734,9 +735,9 @@ extension TransactionCoordinator {
         case .writes: text = "\(run.maxGrowth(context)) bytes of writes and messages"
         case .allowance:
             // A waiting transaction has no locks, no place in the queue and no other reservation.
-            cancel(id, &context, &replica)
+            cancel(id, context, replica)
             context.budget.release(MemoryHolder(.reads, run.request))
-            run.hold(0, &context)
+            run.hold(0, context)
             var transaction = run.transaction
             transaction.reservedBytes = run.size + context.limits.clientMemory / 4
             return context.wait(
@@ -744,20 +745,20 @@ extension TransactionCoordinator {
                 then: .transaction(transaction, run.request))
         }
         let cause = "script or transaction exceeded the limit of " + text
-        let failure = Failure(.tooLarge, cause: cause, outcome: .notApplied)
-        finishTransaction(id, .failure(failure), &context, &replica)
+        let failure = GrepvineFailure(.tooLarge, cause: cause, outcome: .notApplied)
+        finishTransaction(id, .failure(failure), context, replica)
     }
 
     /// Reads the further keys that a run has asked for, and runs the transaction again.
     private mutating func rerun(
-        _ id: UInt64, with keys: [Key], after time: Duration, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, with keys: [GrepvineKey], after time: Duration, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         transactions[id]?.discoveryTime += time
         guard !keys.isEmpty, let total = transactions[id]?.discoveryTime,
             let limit = transactions[id]?.timeLimit(context), total < limit * 4
-        else { return stop(id, at: .time, &context, &replica) }
-        read(more: keys, for: id, &context, &replica)
+        else { return stop(id, at: .time, context, replica) }
+        read(more: keys, for: id, context, replica)
     }
 }
 
@@ -766,9 +767,9 @@ extension TransactionCoordinator {
 /// transaction commits, and dropped ones are deleted afterwards.
 struct TransactionChunkState {
     /// The keys of the chunks that a quorum does not have, and whether each was evicted.
-    var unavailable: [Key: Bool] = [:]
+    var unavailable: [GrepvineKey: Bool] = [:]
     /// The collections of which a chunk was evicted.
-    var evicted: [Key] = []
+    var evicted: [GrepvineKey] = []
     /// The total size of the chunks that have been read.
     var bytes = 0
 }
@@ -776,7 +777,7 @@ struct TransactionChunkState {
 extension RunningTransaction {
     /// Prepares to read more keys, and takes the chunks among them from the local replica.
     fileprivate mutating func beginReading(
-        _ keys: [Key], _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ keys: [GrepvineKey], _ context: NodeContext, _ replica: LocalReplica
     ) {
         // Growing a large dictionary would stall the node.
         let count = values.count + keys.count
@@ -787,7 +788,7 @@ extension RunningTransaction {
         guard keys.last.map({ InternalKey.contains($0.bytes) }) == true else { return }
         unread = []
         for key in keys {
-            if InternalKey.contains(key.bytes), let chunk = replica.localValue(of: key, &context) {
+            if InternalKey.contains(key.bytes), let chunk = replica.localValue(of: key, context) {
                 values[key] = chunk
                 bytesRead += chunk.sizeBound
                 chunks.bytes += chunk.sizeBound
@@ -800,7 +801,7 @@ extension RunningTransaction {
     /// Returns the failure of a read, or the reason why the chunks that were read are not usable:
     /// `conflict` if one is missing, because a writer may have replaced it after its collection was
     /// read, or `dataLoss` if an earlier attempt missed a chunk of the same version.
-    fileprivate mutating func checkChunks() -> Failure? {
+    fileprivate mutating func checkChunks() -> GrepvineFailure? {
         guard failure == nil, !chunks.unavailable.isEmpty else { return failure }
         let unavailable = chunks.unavailable.sorted { $0.key < $1.key }
         for (chunk, wasEvicted) in unavailable.filter(\.value) + unavailable.filter({ !$0.value }) {
@@ -814,13 +815,14 @@ extension RunningTransaction {
             }
             guard versionWithMissingChunks != versions[key] else { return .chunkLost(of: key) }
             versionWithMissingChunks = versions[key]
-            return Failure(.conflict, "a chunk was replaced during the read; nothing was written")
+            return GrepvineFailure(
+                .conflict, "a chunk was replaced during the read; nothing was written")
         }
         return nil
     }
 
     /// The values to execute the transaction on: those read, without the evicted collections.
-    var completeValues: [Key: StoredValue?] {
+    var completeValues: [GrepvineKey: StoredValue?] {
         chunks.evicted.reduce(into: values) { $0[$1] = .some(nil) }
     }
 }
@@ -830,52 +832,52 @@ extension RunningTransaction {
 extension TransactionCoordinator {
     /// Starts the write phase of a transaction that has executed.
     private mutating func beginWriting(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var writes = transactions[id]?.writes else { return }
         guard writes.batchSize <= RecordStore.maxBatchSize else {
             let failure = Self.tooLarge(writes.batchSize, limit: RecordStore.maxBatchSize)
-            return conclude(id, failure, &context, &replica)
+            return conclude(id, failure, context, replica)
         }
         // A value that is no longer than a compressed one can still take more memory.
         if replica.store.isOvercommitted, writes.records.contains(where: { $0.kind == .value }) {
             writes.admission = .ordinary
             transactions[id]?.writes.admission = .ordinary
         }
-        guard writes.count > 1 else { return commit(id, &context, &replica) }
-        guard context.isSoleOwner else { return reserveSpace(for: id, &context, &replica) }
+        guard writes.count > 1 else { return commit(id, context, replica) }
+        guard context.isSoleOwner else { return reserveSpace(for: id, context, replica) }
         guard !context.configuration.plantedBugs.contains(.unbatchedTransactions) else {
             transactions[id]?.unwritten = (writes.chunks + writes.records)[...]
-            return writeStep(.writing, of: id, &context)
+            return writeStep(.writing, of: id, context)
         }
         let failure = replica.writeLocally(
-            batch: writes.chunks + writes.records, writes.admission, &context)
+            batch: writes.chunks + writes.records, writes.admission, context)
         if failure == nil { transactions[id]?.stage = .writing }
-        conclude(id, failure, &context, &replica)
+        conclude(id, failure, context, replica)
     }
 
     /// Commits a transaction whose memory is reserved and whose new chunks are stored.
     private mutating func commit(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let records = transactions[id]?.writes.records else { return }
         transactions[id]?.unwritten = records[...]
         // A transaction that writes one key is atomic without a commit record.
         guard records.count > 1, !context.configuration.plantedBugs.contains(.partialTransactions)
         else {
-            return writeStep(.writing, of: id, &context)
+            return writeStep(.writing, of: id, context)
         }
-        writeCommitRecord(of: id, &context, &replica)
+        writeCommitRecord(of: id, context, replica)
     }
 
-    private static func tooLarge(_ size: Int, limit: Int) -> Failure {
+    private static func tooLarge(_ size: Int, limit: Int) -> GrepvineFailure {
         let cause = "transaction writes \(size) bytes, the limit is \(limit)"
-        return Failure(.tooLarge, cause: cause, outcome: .notApplied)
+        return GrepvineFailure(.tooLarge, cause: cause, outcome: .notApplied)
     }
 
     /// Asks the members for their free memory while a transaction reads its keys, so that
     /// `reserveSpace` rarely needs a round trip of its own.
-    private mutating func refreshSpaceReports(_ context: inout NodeContext) {
+    private mutating func refreshSpaceReports(_ context: NodeContext) {
         for member in context.topology?.members ?? [] where member.id != context.id {
             guard spaceReservations.beginRefresh(of: member.id, now: context.now.instant) else {
                 continue
@@ -885,7 +887,7 @@ extension TransactionCoordinator {
     }
 
     private mutating func reserveSpace(
-        for id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        for id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
         let now = context.now.instant
@@ -908,16 +910,16 @@ extension TransactionCoordinator {
         transactions[id]?.stage = .reserving
         if !claim.pending.isEmpty {
             transactions[id]?.spaceDeadline = now + context.timeouts.operation
-            reportProgress(of: run, &context)
+            reportProgress(of: run, context)
             context.schedule(.transactionRetry(id), after: context.timeouts.retry)
         }
-        continueReserving(id, &context, &replica)
+        continueReserving(id, context, replica)
     }
 
     /// Asks again the owners that have not reported their free memory, and stops waiting for those
     /// that are unreachable or too late.
     private mutating func repeatSpaceQueries(
-        of id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
         transactions[id]?.space.pending = run.space.pending.filter {
@@ -925,13 +927,13 @@ extension TransactionCoordinator {
             return context.now.instant < run.spaceDeadline && context.send(query, id, to: $0)
         }
         context.schedule(.transactionRetry(id), after: context.timeouts.retry)
-        continueReserving(id, &context, &replica)
+        continueReserving(id, context, replica)
     }
 
     /// Handles a node's report of its free space. The transaction `id` may be waiting for it.
     package mutating func handleFreeSpace(
-        _ free: ReplicaSpace, of owner: NodeID, for id: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ free: ReplicaSpace, of owner: NodeID, for id: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let now = context.now.instant
         spaceReservations.record(free: free, of: owner, now: now)
@@ -943,32 +945,33 @@ extension TransactionCoordinator {
             claim.refused.append(owner)
         }
         transactions[id]?.space = claim
-        if transactions[id]?.stage == .reserving { continueReserving(id, &context, &replica) }
+        if transactions[id]?.stage == .reserving { continueReserving(id, context, replica) }
     }
 
     /// Starts to write once enough owners have the memory, or fails if they cannot.
     private mutating func continueReserving(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
         if run.space.isGranted(at: run.transaction.writeLevel) {
-            guard !run.writes.chunks.isEmpty else { return commit(id, &context, &replica) }
+            guard !run.writes.chunks.isEmpty else { return commit(id, context, replica) }
             transactions[id]?.unwritten = run.writes.chunks[...]
-            return writeStep(.storingChunks, of: id, &context)
+            return writeStep(.storingChunks, of: id, context)
         }
         guard run.space.pending.isEmpty else { return }
         if let full = run.space.refused.first {
             context.metrics.overloaded += 1
-            return conclude(id, context.outOfSpace(on: full), &context, &replica)
+            return conclude(id, context.outOfSpace(on: full), context, replica)
         }
         let cause = "too few owners of the keys replied"
-        conclude(id, Failure(.unavailable, cause: cause, outcome: .notApplied), &context, &replica)
+        conclude(
+            id, GrepvineFailure(.unavailable, cause: cause, outcome: .notApplied), context, replica)
     }
 
     /// Writes the commit record, or its next part if the records are too large for one step. The
     /// commit record then lists the parts in place of the records.
     private mutating func writeCommitRecord(
-        of id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var run = transactions[id], let commitID = run.commit else { return }
         let step = Array(run.unwritten.takeStep())
@@ -989,11 +992,11 @@ extension TransactionCoordinator {
         let value = commit.encoded()
         guard value.count <= CommitRecord.maxSize else {
             return conclude(
-                id, Self.tooLarge(value.count, limit: CommitRecord.maxSize), &context, &replica)
+                id, Self.tooLarge(value.count, limit: CommitRecord.maxSize), context, replica)
         }
         (run.stage, run.outstanding) = (isPart ? .staging : .committing, 1)
         transactions[id] = run
-        reportProgress(of: run, &context)
+        reportProgress(of: run, context)
         // A replica that recovers the transaction reads the same key under a higher Paxos ballot,
         // so this write is rejected if recovery has got there first.
         context.write(
@@ -1003,7 +1006,7 @@ extension TransactionCoordinator {
 
     /// Writes the next of the transaction's unwritten records, which are its chunks or its keys.
     private mutating func writeStep(
-        _ stage: RunningTransaction.Stage, of id: UInt64, _ context: inout NodeContext
+        _ stage: RunningTransaction.Stage, of id: UInt64, _ context: NodeContext
     ) {
         guard var run = transactions[id] else { return }
         run.stage = stage
@@ -1011,7 +1014,7 @@ extension TransactionCoordinator {
         run.outstanding = step.count
         if stage == .writing, run.waitsForZone { run.unconfirmed += step }
         transactions[id] = run
-        reportProgress(of: run, &context)
+        reportProgress(of: run, context)
         // Writes that have the same admission everywhere are sent in batches, and as deltas.
         let isReserved = run.space.isGrantedEverywhere
         for record in step {
@@ -1026,44 +1029,44 @@ extension TransactionCoordinator {
 
     /// Handles the outcome of writing the commit record, one of its parts or one of the keys.
     package mutating func run(
-        _ id: UInt64, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: UInt64, writing outcome: WriteCoordinator.Outcome, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let isChunk = transactions[id]?.stage == .storingChunks
         if let failure = isChunk ? outcome.chunkFailure(context) : outcome.failure(context) {
             transactions[id]?.failure = failure
         }
-        finishWrite(of: id, &context, &replica)
+        finishWrite(of: id, context, replica)
     }
 
     /// Counts the end of one write, or of the wait for it in this node's zone.
     package mutating func finishWrite(
-        of id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         transactions[id]?.outstanding -= 1
-        if transactions[id]?.outstanding == 0 { takeNextStep(id, &context, &replica) }
+        if transactions[id]?.outstanding == 0 { takeNextStep(id, context, replica) }
     }
 
     private mutating func continueWriting(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let run = transactions[id] else { return }
         if let failure = run.failure {
             guard run.isCommitted || !failure.isDefinite && run.stage != .staging else {
-                return conclude(id, failure.with(.notApplied), &context, &replica)
+                return conclude(id, failure.with(.notApplied), context, replica)
             }
-            let result: Failure.Outcome = run.isCommitted ? .committed : .unknown
+            let result: GrepvineFailure.Outcome = run.isCommitted ? .committed : .unknown
             return finishTransaction(
-                id, .failure(Failure(failure.code, cause: failure.cause, outcome: result)),
-                isResolved: false, &context, &replica)
+                id, .failure(GrepvineFailure(failure.code, cause: failure.cause, outcome: result)),
+                isResolved: false, context, replica)
         }
         switch run.stage {
-        case .staging: return writeCommitRecord(of: id, &context, &replica)
+        case .staging: return writeCommitRecord(of: id, context, replica)
         case .committing:
             transactions[id]?.unwritten = run.writes.records[...]
-            return writeStep(.writing, of: id, &context)
-        case _ where !run.unwritten.isEmpty: return writeStep(run.stage, of: id, &context)
-        case .storingChunks: return commit(id, &context, &replica)
+            return writeStep(.writing, of: id, context)
+        case _ where !run.unwritten.isEmpty: return writeStep(run.stage, of: id, context)
+        case .storingChunks: return commit(id, context, replica)
         case .writing where !run.unconfirmed.isEmpty:
             let step = transactions[id]?.unconfirmed.takeStep(keys: context.stepKeys) ?? []
             transactions[id]?.outstanding = step.count
@@ -1074,7 +1077,7 @@ extension TransactionCoordinator {
         case .reading, .waitingForWorker, .executing, .validating, .reserving, .writing: break
         }
         if run.isCommitted, let commit = run.commit { context.deleteCommitRecords([commit.key]) }
-        conclude(id, nil, &context, &replica)
+        conclude(id, nil, context, replica)
     }
 }
 
@@ -1086,8 +1089,8 @@ extension TransactionCoordinator {
 extension TransactionCoordinator {
     /// Chooses the followers for a transaction's next attempt. Returns the keys of the whole group.
     private mutating func formGroup(
-        ledBy id: UInt64, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
-    ) -> [Key] {
+        ledBy id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) -> [GrepvineKey] {
         guard let leader = transactions[id] else { return [] }
         let hasSuccessors = !leader.isProbing && transactionQueue.hasSuccessors(id)
         guard leader.members.count > 1 || hasSuccessors, leader.mayJoinGroup else {
@@ -1117,7 +1120,7 @@ extension TransactionCoordinator {
     /// Adds a new transaction to the group of a leader that still waits for its own locks. The
     /// clients of one group return together, and the first of them would otherwise run alone.
     private mutating func joinGroupInProgress(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let (leaderID, previous) = transactionQueue.blockers(of: id),
             let run = transactions[id], run.mayJoinGroup,
@@ -1128,7 +1131,7 @@ extension TransactionCoordinator {
             replica.expectedLength(of: $0, context)
         }
         guard let keys, !keys.isEmpty else { return }
-        read(more: keys.sorted(), for: leaderID, &context, &replica)
+        read(more: keys.sorted(), for: leaderID, context, replica)
     }
 
     /// Takes a transaction out of the group that it follows. Returns false if that is too late.
@@ -1156,7 +1159,7 @@ extension TransactionCoordinator {
     /// - Returns: The IDs of all of them, in order.
     private mutating func reply(
         _ response: Response, to leader: RunningTransaction,
-        followedBy followers: ArraySlice<TransactionGroup.Member>, _ context: inout NodeContext
+        followedBy followers: ArraySlice<TransactionGroup.Member>, _ context: NodeContext
     ) -> [UInt64] {
         let owners = [leader.members[0].id] + followers.map(\.id)
         context.metrics.atomicCommands += UInt64(owners.count)

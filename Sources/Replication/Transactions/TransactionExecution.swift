@@ -8,7 +8,7 @@ package struct TransactionTask: Sendable {
     /// The transaction's ID on its node.
     package let id: UInt64
     private let run: RunningTransaction
-    private let values: [Key: StoredValue?]
+    private let values: [GrepvineKey: StoredValue?]
     private var commandContext: AtomicCommand.Context
     private let engine: NodeScriptEngine?
     private let time: Duration
@@ -20,10 +20,10 @@ package struct TransactionTask: Sendable {
     private var followerTimes: [Int64] = []
 
     /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
-    init(_ id: UInt64, _ run: RunningTransaction, isBrief: Bool, _ context: inout NodeContext) {
+    init(_ id: UInt64, _ run: RunningTransaction, isBrief: Bool, _ context: NodeContext) {
         (self.id, self.run, values) = (id, run, run.completeValues)
         (maxGrowth, maxReads) = (run.maxGrowth(context), context.limits.maxTransactionReads)
-        (maxInputCount, allowance) = (context.limits.clientMemory / 128, run.allowance(&context))
+        (maxInputCount, allowance) = (context.limits.clientMemory / 128, run.allowance(context))
         time = isBrief ? context.briefRunTime : run.timeLimit(context)
         maxLocalBytes = isBrief ? RunningTransaction.maxBriefBytes : .max
         maxKeys = context.limits.maxTransactionKeys
@@ -41,7 +41,7 @@ package struct TransactionTask: Sendable {
     ///   - clock: Returns the CPU time of the thread in nanoseconds. A jump cancels the run.
     ///   - localValue: Calls `Node.localValue(of:)` with exclusive access to the node.
     package func perform(
-        clock: (@Sendable () -> Int64)?, localValue: (Key) -> StoredValue?
+        clock: (@Sendable () -> Int64)?, localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionExecution {
         var execution = execute(engine?.makeEngine(), clock: clock, localValue: localValue)
         if execution.isComplete, !execution.changes.isEmpty {
@@ -54,7 +54,7 @@ package struct TransactionTask: Sendable {
 
     func execute(
         _ engine: (any ScriptEngine)?, clock: (@Sendable () -> Int64)?,
-        localValue: (Key) -> StoredValue?
+        localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionExecution {
         if let earlier = run.provisional, earlier.holds(for: values) {
             return TransactionExecution(earlier, assumedKeys: [], values, of: run)
@@ -75,7 +75,7 @@ package struct TransactionTask: Sendable {
     /// Runs the transaction, and then followers until one of them or the group reaches a limit.
     private func perform(
         with followers: ArraySlice<TransactionGroup.Member>, _ engine: (any ScriptEngine)?,
-        clock: (@Sendable () -> Int64)?, localValue: (Key) -> StoredValue?
+        clock: (@Sendable () -> Int64)?, localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionRunResult {
         let transaction = run.transaction
         var working = TransactionContext(
@@ -129,7 +129,7 @@ final class TransactionRunResult: Sendable {
     }
 
     /// Whether the run has seen these values, so that another one would only repeat it.
-    func holds(for values: [Key: StoredValue?]) -> Bool {
+    func holds(for values: [GrepvineKey: StoredValue?]) -> Bool {
         context.entries.allSatisfy { values[$0.key] == .some($0.original) }
     }
 }
@@ -144,21 +144,22 @@ package struct TransactionExecution: Sendable {
     /// The size of the chunks that the run took from the local replica.
     let chunkBytes: Int
     /// The distinct keys and chunks to read before the next run. The chunks come last.
-    private(set) var neededKeys: [Key] = []
+    private(set) var neededKeys: [GrepvineKey] = []
     private(set) var neededListing: KeySelection?
     /// The partitions of the keys with whose local copies the run has continued.
     private(set) var assumedPartitions: Set<Partition> = []
     /// The result of a run that has lacked nothing, but has relied on local copies.
     private(set) var provisional: TransactionRunResult?
     /// The keys to write and their new values.
-    fileprivate(set) var changes: [Key: StoredValue?] = [:]
+    fileprivate(set) var changes: [GrepvineKey: StoredValue?] = [:]
     /// Whether the run has had all of its inputs, and has stayed within its limits.
     private(set) var isComplete = true
     /// The records that a long run has derived, in place of `changes`.
     var writes: TransactionWrites?
 
     fileprivate init(
-        _ ended: TransactionRunResult, assumedKeys: [Key], _ values: [Key: StoredValue?],
+        _ ended: TransactionRunResult, assumedKeys: [GrepvineKey],
+        _ values: [GrepvineKey: StoredValue?],
         of run: RunningTransaction
     ) {
         let result = ended.context
@@ -199,13 +200,13 @@ struct TransactionWrites: Sendable {
     private(set) var chunks: [Record] = []
     /// The records of the keys themselves, in ascending order.
     private(set) var records: [Record] = []
-    private(set) var keys: Set<Key> = []
+    private(set) var keys: Set<GrepvineKey> = []
     /// The values of `records` that are much shorter as differences from the ones that were read.
-    private(set) var deltas: [Key: ValueDelta] = [:]
+    private(set) var deltas: [GrepvineKey: ValueDelta] = [:]
     /// The key of the record from which each chunk was probably derived.
-    private(set) var chunkBases: [Key: Key] = [:]
+    private(set) var chunkBases: [GrepvineKey: GrepvineKey] = [:]
     /// The names of the chunks that the records drop, by collection.
-    private(set) var droppedChunks: [(key: Key, names: [[UInt8]])] = []
+    private(set) var droppedChunks: [(key: GrepvineKey, names: [[UInt8]])] = []
     /// The net growth of the data in each partition that is written, in bytes.
     private(set) var growth: [Partition: Int] = [:]
     private(set) var (recordBytes, chunkBytes) = (0, 0)
@@ -218,7 +219,7 @@ struct TransactionWrites: Sendable {
 
     init() {}
 
-    init(_ changes: [Key: StoredValue?], of run: RunningTransaction, chunkSize: Int) {
+    init(_ changes: [GrepvineKey: StoredValue?], of run: RunningTransaction, chunkSize: Int) {
         var dataGrowth = 0
         keys.reserveCapacity(changes.count)
         for (key, value) in changes.sorted(by: { $0.key < $1.key }) {
@@ -263,7 +264,7 @@ struct TransactionWrites: Sendable {
         }
     }
 
-    private static func size(of key: Key, _ valueBytes: Int) -> Int {
+    private static func size(of key: GrepvineKey, _ valueBytes: Int) -> Int {
         recordOverhead + key.bytes.count + valueBytes
     }
 }

@@ -8,11 +8,11 @@ struct TransactionGroup: Sendable {
         /// The ID of the `RunningTransaction` that this one is, or in whose pipeline it is.
         let id: UInt64
         let transaction: Transaction
-        let keys: [Key]
+        let keys: [GrepvineKey]
         /// The number of keys plus the size of the arguments in KiB.
         let weight: Int
 
-        init(_ transaction: Transaction, keys: [Key], of id: UInt64) {
+        init(_ transaction: Transaction, keys: [GrepvineKey], of id: UInt64) {
             (self.id, self.transaction, self.keys) = (id, transaction, keys)
             weight = max(1, keys.count) + transaction.size >> 10
         }
@@ -28,7 +28,7 @@ struct TransactionGroup: Sendable {
 
     /// The members after the leader, in order.
     private(set) var followers: [Member] = []
-    private var keys: Set<Key> = []
+    private var keys: Set<GrepvineKey> = []
     private var (weight, bytes) = (0, 0)
 
     var isEmpty: Bool { followers.isEmpty }
@@ -44,15 +44,17 @@ struct TransactionGroup: Sendable {
     /// the group, or nil if none has fitted.
     ///
     /// - Parameter size: Estimates the bytes of a key's value.
-    mutating func add(_ members: ArraySlice<Member>, after leader: Member, size: (Key) -> Int)
-        -> [Key]?
+    mutating func add(
+        _ members: ArraySlice<Member>, after leader: Member, size: (GrepvineKey) -> Int
+    )
+        -> [GrepvineKey]?
     {
         if followers.isEmpty {
             (keys, weight) = (Set(leader.keys), leader.weight)
             bytes = leader.keys.reduce(0) { $0 + size($1) }
         }
         let count = followers.count
-        var added: [Key] = []
+        var added: [GrepvineKey] = []
         for member in members {
             let total = member.keys.reduce(bytes) { $0 + size($1) }
             // A blind leader does not keep the values that it reads.

@@ -5,7 +5,7 @@ import GrepvineDistCore
 /// The total size of the running transactions is bounded too.
 package struct TransactionQueue {
     private struct Entry {
-        let keys: [Key]
+        let keys: [GrepvineKey]
         let weight: Int
         /// Number of keys on which an earlier transaction is queued or running.
         var blockedKeys = 0
@@ -18,7 +18,7 @@ package struct TransactionQueue {
     private static let maxLightWeight = 16
 
     private var entries: [UInt64: Entry] = [:]
-    private var byKey: [Key: [UInt64]] = [:]
+    private var byKey: [GrepvineKey: [UInt64]] = [:]
     /// The transactions that are first in the queues of all their keys, and have not started.
     private var light: ArraySlice<UInt64> = []
     private var heavy: ArraySlice<UInt64> = []
@@ -32,7 +32,7 @@ package struct TransactionQueue {
     }
 
     /// Adds a transaction with distinct `keys`. See `RunningTransaction.weight`.
-    mutating func add(_ id: UInt64, keys: [Key], weight: Int) {
+    mutating func add(_ id: UInt64, keys: [GrepvineKey], weight: Int) {
         var entry = Entry(keys: keys, weight: weight)
         for key in keys {
             if byKey[key] != nil { entry.blockedKeys += 1 }
@@ -62,7 +62,7 @@ package struct TransactionQueue {
     }
 
     /// Whether a transaction with this key is queued or running.
-    func contains(_ key: Key) -> Bool { byKey[key] != nil }
+    func contains(_ key: GrepvineKey) -> Bool { byKey[key] != nil }
 
     /// For the newest transaction, returns a running one that it waits for, and those that are
     /// directly before it on its keys.
@@ -111,7 +111,7 @@ package struct TransactionQueue {
     }
 
     /// Removes a transaction from one key's queue. Returns its successor if that may now start.
-    private mutating func leave(_ key: Key, _ id: UInt64) -> UInt64? {
+    private mutating func leave(_ key: GrepvineKey, _ id: UInt64) -> UInt64? {
         guard let position = byKey[key]?.firstIndex(of: id) else { return nil }
         byKey[key]?.remove(at: position)
         guard let next = byKey[key]?.first else {

@@ -89,7 +89,8 @@ final class ChangeMatchJob {
         progress += 1
         let notice = task.withHeader(of: index) {
             ChangeMatchOutcome.Unsearched(
-                position: position, key: Key(Array($0.key)), version: $0.version, reason: reason)
+                position: position, key: GrepvineKey(Array($0.key)), version: $0.version,
+                reason: reason)
         }
         for number in followers.indices where wants(number, position) {
             outcomes[number].unsearched.append(notice)

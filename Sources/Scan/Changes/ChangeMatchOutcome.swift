@@ -14,8 +14,8 @@ package struct ChangeMatchOutcome: Sendable {
         }
 
         package let position: UInt64
-        package let key: Key
-        package let version: Version
+        package let key: GrepvineKey
+        package let version: GrepvineVersion
         package let reason: Reason
     }
 

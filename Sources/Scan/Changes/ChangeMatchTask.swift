@@ -49,14 +49,14 @@ package struct ChangeMatchTask: Sendable {
     struct Location: Sendable {
         let record: RecordLocation
         /// The stored chunks of a chunked collection.
-        var chunks: [Key: RecordLocation] = [:]
+        var chunks: [GrepvineKey: RecordLocation] = [:]
         /// The total original size of the record and the chunks.
         var bytes: Int
     }
 
     package let id: UInt64
     /// The time against which expiry is checked.
-    package let time: WallTime
+    package let time: GrepvineTime
     /// The followers, in the order of their IDs.
     package var followers: [Follower] = []
     private(set) var documents: [Document] = []
@@ -75,7 +75,7 @@ package struct ChangeMatchTask: Sendable {
     private static let maxDocuments = 8192
 
     /// - Parameter old: An earlier task, whose memory is reused if the matcher has released it.
-    package init(id: UInt64, time: WallTime, reusing old: consuming ChangeMatchTask? = nil) {
+    package init(id: UInt64, time: GrepvineTime, reusing old: consuming ChangeMatchTask? = nil) {
         (self.id, self.time) = (id, time)
         guard var old = consume old else { return }
         Self.reuse(&old.followers, as: &followers)
@@ -134,7 +134,7 @@ package struct ChangeMatchTask: Sendable {
         record.fetch()
         var location = Location(record: RecordLocation(of: record), bytes: record.originalSize)
         if record.contentType.isChunked {
-            let collection = Key(Array(record.key))
+            let collection = GrepvineKey(Array(record.key))
             for name in store.chunkNames(of: collection) {
                 let key = InternalKey.chunk(name, of: collection)
                 guard let chunk = store.find(key), !chunk.isTombstone else { continue }
@@ -187,7 +187,7 @@ extension ChangeMatchTask {
     }
 
     /// The stored chunks of a document; empty unless it is a chunked collection.
-    func chunks(of index: Int) -> [Key: RecordLocation] {
+    func chunks(of index: Int) -> [GrepvineKey: RecordLocation] {
         documents[index].location.map { locations[$0].chunks } ?? [:]
     }
 
@@ -200,7 +200,7 @@ extension ChangeMatchTask {
     func hasAllChunks(of index: Int, root: RecordView) -> Bool {
         guard let layout = CollectionTextLayout(.init(root.contentType, Array(root.value)))
         else { return false }
-        let (key, chunks) = (Key(Array(root.key)), chunks(of: index))
+        let (key, chunks) = (GrepvineKey(Array(root.key)), chunks(of: index))
         return layout.chunkNames(in: layout.indices).allSatisfy {
             chunks[InternalKey.chunk($0, of: key)] != nil
         }

@@ -100,7 +100,7 @@ final class FollowedQuery {
         guard !record.contentType.isChunked || task.hasAllChunks(of: index, root: record),
             let reader = CollectionReader(record, &locator)
         else { return .unreadable }
-        var candidates: Set<Key>?
+        var candidates: Set<GrepvineKey>?
         if let prefilter = matcher.elementPrefilter {
             candidates = Set(
                 chunks.keys.filter { key in

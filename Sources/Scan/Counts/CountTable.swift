@@ -102,7 +102,7 @@ package struct CountTable {
             var value = Array(value(of: $0))
             if isByTime {
                 let start = value.suffix(6).reduce(0) { $0 << 8 | Int64($1) }
-                value = Array(WallTime(milliseconds: start).rfc3339.utf8)
+                value = Array(GrepvineTime(milliseconds: start).rfc3339.utf8)
             }
             return GrepCount(value, count: entries[$0].count)
         }

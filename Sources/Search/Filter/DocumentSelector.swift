@@ -5,9 +5,9 @@ package import GrepvineDistCore
 package struct DocumentSelector: Sendable {
     private let keys: KeySelector
     private let scope: KeyScope?
-    private let contentType: ContentType?
-    private let notBefore: WallTime?
-    private let before: WallTime?
+    private let contentType: GrepvineContentType?
+    private let notBefore: GrepvineTime?
+    private let before: GrepvineTime?
 
     package init(_ query: GrepQuery) {
         keys = KeySelector(query)
@@ -29,7 +29,7 @@ package struct DocumentSelector: Sendable {
 
     /// Returns whether any time from `oldest` to `newest` is within the query's bounds.
     @inline(__always)
-    package func admitsTimes(from oldest: WallTime, to newest: WallTime) -> Bool {
+    package func admitsTimes(from oldest: GrepvineTime, to newest: GrepvineTime) -> Bool {
         if let notBefore, newest < notBefore { return false }
         return before.map { oldest < $0 } ?? true
     }
@@ -37,7 +37,7 @@ package struct DocumentSelector: Sendable {
     /// Returns whether a document passes all filters. The globs are the most expensive and are
     /// tested last.
     package func admits(
-        key: UnsafeRawBufferPointer, contentType type: ContentType, written: WallTime
+        key: UnsafeRawBufferPointer, contentType type: GrepvineContentType, written: GrepvineTime
     ) -> Bool {
         if type.isHidden { return false }
         if let contentType, contentType != type.unchunked {

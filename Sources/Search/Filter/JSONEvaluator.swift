@@ -205,7 +205,7 @@ final class JSONEvaluator {
     private func compile(_ source: IRegexp.Source) throws(Untestable) -> IRegexp? {
         if let known = regexes[source] { return known }
         guard regexes.count < Self.maxComputedRegexes,
-            source.pattern.count <= DocumentFilter.maxTextLength
+            source.pattern.count <= GrepFilter.maxTextLength
         else { throw Untestable() }
         var regex: IRegexp?
         do throws(PatternError) { regex = try IRegexp(source) } catch {

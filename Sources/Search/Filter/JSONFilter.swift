@@ -237,9 +237,9 @@ package struct JSONFilter: Sendable {
         guard let first else { return second }
         let text = try operand(first) + " && " + right
         _ = try JSONFilter(text)
-        guard text.utf8.count <= DocumentFilter.maxTextLength else {
+        guard text.utf8.count <= GrepFilter.maxTextLength else {
             throw PatternError(
-                "JSON paths exceed the limit of \(DocumentFilter.maxTextLength) bytes in total",
+                "JSON paths exceed the limit of \(GrepFilter.maxTextLength) bytes in total",
                 at: 0)
         }
         return text

@@ -82,7 +82,7 @@ package struct BackupWriter {
     ///   - began: The time at which the first key was read.
     ///   - missing: The number of partitions that could not be read completely.
     package mutating func finish(
-        began: WallTime, missing: Int
+        began: GrepvineTime, missing: Int
     ) throws(DataDirectoryError) -> BackupManifest {
         try finishFile()
         let manifest = BackupManifest(
@@ -97,7 +97,7 @@ package struct BackupWriter {
 /// Summary of a completed backup. It is stored as text: one name and value per line, followed by a
 /// CRC32C of those lines.
 package struct BackupManifest: Hashable, Sendable {
-    package let began: WallTime
+    package let began: GrepvineTime
     package let keys: Int
     /// Total size of the values, in bytes.
     package let bytes: Int
@@ -109,7 +109,7 @@ package struct BackupManifest: Hashable, Sendable {
     package static let fileName = "manifest"
     static let formatLine = "grepvine-backup 1"
 
-    package init(began: WallTime, keys: Int, bytes: Int, files: Int, missing: Int) {
+    package init(began: GrepvineTime, keys: Int, bytes: Int, files: Int, missing: Int) {
         self.began = began
         self.keys = keys
         self.bytes = bytes
@@ -146,7 +146,7 @@ package struct BackupManifest: Hashable, Sendable {
             let missing = numbers["missing"]
         else { return nil }
         self.init(
-            began: WallTime(milliseconds: Int64(began)), keys: keys, bytes: bytes, files: files,
+            began: GrepvineTime(milliseconds: Int64(began)), keys: keys, bytes: bytes, files: files,
             missing: missing)
         guard encoded == text else { return nil }
     }

@@ -46,9 +46,9 @@ final class DiskWriter {
     private let commitThread: DiskThread
     private var isStarted = false
     /// The latest state and keyring, until a commit takes them.
-    @exclusivity(unchecked) private var unwritten: [SmallFile: DiskThread.Job] = [:]
+    private var unwritten: [SmallFile: DiskThread.Job] = [:]
     /// The jobs of the running commit that have not been reported yet.
-    @exclusivity(unchecked) private var commitJobs = 0
+    private var commitJobs = 0
     /// The cluster settings in the latest state, in the running commit and on disk.
     private var settings:
         (latest: ClusterSettings?, committing: ClusterSettings?, durable: ClusterSettings?)
@@ -57,22 +57,22 @@ final class DiskWriter {
     /// The period in which `checkProgress` has been called without a long gap.
     private var watched = (since: Instant.start, until: Instant.start)
     private var isHung = false
-    @exclusivity(unchecked) private var events: [Event] = []
+    private var events: [Event] = []
     /// Whether the node has stopped with a fatal error.
-    @exclusivity(unchecked) private var isHalted = false
+    private var isHalted = false
     /// Whether the background thread has a job that it has not reported yet, or will get
     /// `heldCheckpoint`.
-    @exclusivity(unchecked) private var isDiskBusy = false
+    private var isDiskBusy = false
     /// Whether a disk write or fsync has failed. No further output is sent after that.
-    @exclusivity(unchecked) private(set) var hasFailed = false
+    private(set) var hasFailed = false
     /// Sessions whose replies wait for an fsync that has not started yet.
-    @exclusivity(unchecked) private var sessionsAwaitingSync: [ServerSession] = []
+    private var sessionsAwaitingSync: [ServerSession] = []
     /// Sessions covered by the fsync in progress, each with the output offset that it may send
     /// afterwards.
-    @exclusivity(unchecked) private var syncingSessions: [(session: ServerSession, end: UInt64)] =
+    private var syncingSessions: [(session: ServerSession, end: UInt64)] =
         []
-    @exclusivity(unchecked) private var nextSync = Instant.start
-    @exclusivity(unchecked) private var nextCheckpoint = Instant.start
+    private var nextSync = Instant.start
+    private var nextCheckpoint = Instant.start
     /// The earliest time at which `disk-full` may be logged again.
     private var nextDiskFullLog = Instant.start
 
@@ -115,7 +115,7 @@ final class DiskWriter {
 
     /// Writes appended records to the WAL. Must be called before any output is sent. On failure it
     /// returns false and stops the node, so that the unwritten records are never acknowledged.
-    func write(_ node: inout Node, now: Instant) -> Bool {
+    func write(_ node: Node, now: Instant) -> Bool {
         guard !hasFailed else { return false }
         if let allocationFailure = wal.allocationFailure, allocationFailure.retryAt > now,
             nextDiskFullLog <= now
@@ -133,7 +133,7 @@ final class DiskWriter {
         }
         guard node.replica.hasUnpersisted else { return true }
         do throws(DataDirectoryError) {
-            try wal.write(&node)
+            try wal.write(node)
             return true
         } catch {
             fail(error)
@@ -162,17 +162,17 @@ final class DiskWriter {
     /// Writes the startup checkpoint before any request is served. This clears the clean-shutdown
     /// flag on disk, so that the next start can tell if this run crashed. It cannot be postponed:
     /// under the previous checkpoint, the next start could discard the files of this run.
-    func open(_ node: inout Node, now: Instant) throws(DataDirectoryError) {
+    func open(_ node: Node, now: Instant) throws(DataDirectoryError) {
         nextCheckpoint = now + Self.checkpointInterval
         do throws(DataDirectoryError) {
-            try wal.write(&node)
+            try wal.write(node)
             try wal.sync()
         } catch {
             wal.newFiles.invalidate()
             throw error
         }
         wal.checkpointReserve.fit(promises: node.replica.promises.checkpointBytes, mayGrow: true)
-        let (checkpoint, freed) = makeCheckpoint(isClosed: false, &node)
+        let (checkpoint, freed) = makeCheckpoint(isClosed: false, node)
         let deadline = SystemClock.now().instant + Self.startupSpaceTimeout
         repeat {
             wal.beginCheckpoint(checkpoint)
@@ -191,7 +191,7 @@ final class DiskWriter {
 
     /// When the next fsync or checkpoint is due. Nothing is due while the disk thread is busy,
     /// because that thread wakes the event loop when it finishes.
-    func nextWork(_ node: borrowing Node, now: Instant) -> Instant {
+    func nextWork(_ node: Node, now: Instant) -> Instant {
         guard !isDiskBusy else { return .distantFuture }
         let sync = wal.policy == .batch && wal.hasUnsynced ? nextSync : .distantFuture
         guard commitJobs == 0 else { return sync }
@@ -200,19 +200,19 @@ final class DiskWriter {
         return min(sync, nextRoutineCheckpoint(node))
     }
 
-    private func nextRoutineCheckpoint(_ node: borrowing Node) -> Instant {
+    private func nextRoutineCheckpoint(_ node: Node) -> Instant {
         if node.replica.wantsCheckpoint(node.context) { return nextCheckpoint }
         return wal.policy == .off && wal.hasUnsynced
             ? nextCheckpoint + Self.writebackDelay : .distantFuture
     }
 
     /// Handles the reports of the disk thread, and starts the fsync or checkpoint that is due.
-    func maintain(_ node: inout Node, now: Instant) {
-        handleDiskReports(&node, now: now)
-        if wal.isReserveLow { reclaimDiskSpace(&node, now: now) }
+    func maintain(_ node: Node, now: Instant) {
+        handleDiskReports(node, now: now)
+        if wal.isReserveLow { reclaimDiskSpace(node, now: now) }
         guard !isDiskBusy, !hasFailed, !isHalted else { return }
         if commitJobs == 0, isCheckpointDue(node, now: now), announcedState(node) == nil {
-            writeCheckpoint(&node, now: now)
+            writeCheckpoint(node, now: now)
         } else if wal.policy == .batch, wal.hasUnsynced, nextSync <= now {
             nextSync = now + Self.syncInterval
             post(.sync(wal.takeUnsyncedFiles()))
@@ -221,13 +221,13 @@ final class DiskWriter {
 
     /// The latest state among the effects that the server has yet to perform. A checkpoint must
     /// not precede it, because it may lack the partitions that the older state assigns to the node.
-    private func announcedState(_ node: borrowing Node) -> PersistedNodeState? {
+    private func announcedState(_ node: Node) -> PersistedNodeState? {
         let effects = node.context.effects
         for case .persist(let state) in effects.reversed() { return state }
         return nil
     }
 
-    private func isCheckpointDue(_ node: borrowing Node, now: Instant) -> Bool {
+    private func isCheckpointDue(_ node: Node, now: Instant) -> Bool {
         if let retry = wal.checkpointRetry { return retry <= now }
         return node.replica.needsCheckpoint(node.context) || wal.hasTooManyOpenFiles
             || wal.newFiles.isLong || nextRoutineCheckpoint(node) <= now
@@ -236,44 +236,44 @@ final class DiskWriter {
 
     /// Compacts a log file and deletes it before more requests are served. Otherwise a stream of
     /// removals could use up the reserve, and compaction would have no space to work in.
-    private func reclaimDiskSpace(_ node: inout Node, now: Instant) {
-        waitForDiskThreads(&node, now: now)
+    private func reclaimDiskSpace(_ node: Node, now: Instant) {
+        waitForDiskThreads(node, now: now)
         guard !hasFailed, !isHalted, wal.isReserveLow, wal.checkpointRetry == nil else { return }
         node.compactForLogSpace(minDeadBytes: 512 << 10)
         guard node.replica.wantsCheckpoint(node.context), announcedState(node) == nil else {
             return
         }
-        writeCheckpoint(&node, now: now)
-        waitForDiskThreads(&node, now: now)
+        writeCheckpoint(node, now: now)
+        waitForDiskThreads(node, now: now)
     }
 
     /// Blocks until both threads are idle, or the disk is hung.
-    private func waitForDiskThreads(_ node: inout Node, now: Instant) {
+    private func waitForDiskThreads(_ node: Node, now: Instant) {
         while isDiskBusy || commitJobs > 0, !isHung {
             usleep(100)
-            handleDiskReports(&node, now: now)
+            handleDiskReports(node, now: now)
             _ = checkProgress(now: SystemClock.instant())
         }
     }
 
-    private func handleDiskReports(_ node: inout Node, now: Instant) {
+    private func handleDiskReports(_ node: Node, now: Instant) {
         if commitJobs > 0 {
             for report in commitThread.reports.takeAll() {
                 // A thread skips the jobs after one that fails.
                 if case .failed = report { commitJobs = 0 } else { commitJobs -= 1 }
-                handle(report, &node, now: now)
+                handle(report, node, now: now)
             }
             if commitJobs == 0 { endCommit() }
         }
         for report in backgroundThread.reports.takeAll() {
             isDiskBusy = false
-            handle(report, &node, now: now)
+            handle(report, node, now: now)
         }
         let isSyncingLog = wal.policy == .always ? commitJobs > 0 : isDiskBusy
         if !isSyncingLog { wal.closeSealedFiles() }
     }
 
-    private func handle(_ report: DiskThread.Report, _ node: inout Node, now: Instant) {
+    private func handle(_ report: DiskThread.Report, _ node: Node, now: Instant) {
         switch report {
         case .synced(let time):
             wal.recordSync(time)
@@ -294,7 +294,7 @@ final class DiskWriter {
             wal.endCheckpoint(isWritten: restoreNewFileList(), now: now)
             wal.recheckFreeSpace()
         case .checkpointPostponed(let error, let isComplete):
-            postponeCheckpoint(after: error, isComplete: isComplete, &node, now: now)
+            postponeCheckpoint(after: error, isComplete: isComplete, node, now: now)
         case .failed(let error): fail(error)
         }
     }
@@ -302,7 +302,7 @@ final class DiskWriter {
     /// Schedules another checkpoint. The one on disk may claim a complete replica, so a replica
     /// that is not complete invalidates the list of new files, and recovers after a restart.
     private func postponeCheckpoint(
-        after error: DataDirectoryError, isComplete: Bool, _ node: inout Node, now: Instant
+        after error: DataDirectoryError, isComplete: Bool, _ node: Node, now: Instant
     ) {
         node.context.warn("checkpoint-postponed", ["reason": .text(error.description)])
         wal.endCheckpoint(isWritten: false, now: now)
@@ -325,19 +325,19 @@ final class DiskWriter {
     }
 
     /// Takes a checkpoint. Both threads must be idle.
-    private func writeCheckpoint(isClosed: Bool = false, _ node: inout Node, now: Instant) {
+    private func writeCheckpoint(isClosed: Bool = false, _ node: Node, now: Instant) {
         nextCheckpoint = now + Self.checkpointInterval
         // A checkpoint may refer only to records and to a topology that are on disk before it.
-        guard write(&node, now: now) else { return }
+        guard write(node, now: now) else { return }
         beginCommit()
-        let job = checkpointJob(isClosed: isClosed, &node)
+        let job = checkpointJob(isClosed: isClosed, node)
         guard commitJobs > 0 else { return post(job) }
         heldCheckpoint = job
         isDiskBusy = true
     }
 
-    private func checkpointJob(isClosed: Bool, _ node: inout Node) -> DiskThread.Job {
-        let (checkpoint, obsolete) = makeCheckpoint(isClosed: isClosed, &node)
+    private func checkpointJob(isClosed: Bool, _ node: Node) -> DiskThread.Job {
+        let (checkpoint, obsolete) = makeCheckpoint(isClosed: isClosed, node)
         wal.checkpointReserve.fit(promises: node.replica.promises.checkpointBytes, mayGrow: false)
         wal.beginCheckpoint(checkpoint)
         // The obsolete files are synced too, because they remain if the checkpoint finds no space.
@@ -350,7 +350,7 @@ final class DiskWriter {
         isDiskBusy = !hasFailed && backgroundThread.post(job)
     }
 
-    private func makeCheckpoint(isClosed: Bool, _ node: inout Node) -> (
+    private func makeCheckpoint(isClosed: Bool, _ node: Node) -> (
         checkpoint: Checkpoint, freed: [UInt64]
     ) {
         var (checkpoint, freed) = node.makeCheckpoint()
@@ -367,13 +367,13 @@ final class DiskWriter {
     ///
     /// The directory is unlocked when the threads have ended, which a hung disk delays beyond this
     /// call.
-    func close(isKilled: Bool, _ node: inout Node, now: Instant) {
+    func close(isKilled: Bool, _ node: Node, now: Instant) {
         if isStarted {
-            waitForDiskThreads(&node, now: now)
+            waitForDiskThreads(node, now: now)
             if !isKilled {
-                if let state = announcedState(node) { persist(state, &node, now: now) }
-                writeCheckpoint(isClosed: !isHalted, &node, now: now)
-                waitForDiskThreads(&node, now: now)
+                if let state = announcedState(node) { persist(state, node, now: now) }
+                writeCheckpoint(isClosed: !isHalted, node, now: now)
+                waitForDiskThreads(node, now: now)
             }
         }
         let unlock: @Sendable () -> Void = { [backgroundThread, commitThread, wal, stateFile] in
@@ -391,15 +391,15 @@ final class DiskWriter {
 /// the next commit covers all of them.
 extension DiskWriter {
     /// Adds the state to the next commit, in place of any older one.
-    func persist(_ state: PersistedNodeState, _ node: inout Node, now: Instant) {
+    func persist(_ state: PersistedNodeState, _ node: Node, now: Instant) {
         unwritten[.state] = DiskThread.Job.state(state, stateFile, joinIDFile)
         settings.latest = state.topology?.settings
         guard state.id != wal.owner else { return }
         // The node replaces a member, and does not serve yet. It must create no log file until the
         // new ID is durable, because a restart refuses the files of another ID.
-        waitForDiskThreads(&node, now: now)
-        beginGroupCommit(&node, now: now)
-        waitForDiskThreads(&node, now: now)
+        waitForDiskThreads(node, now: now)
+        beginGroupCommit(node, now: now)
+        waitForDiskThreads(node, now: now)
         wal.owner = state.id
     }
 
@@ -440,9 +440,9 @@ extension DiskWriter {
     var hasRepliesAwaitingSync: Bool { !sessionsAwaitingSync.isEmpty || !syncingSessions.isEmpty }
 
     /// Starts the next commit, unless one is in progress.
-    func beginGroupCommit(_ node: inout Node, now: Instant) {
+    func beginGroupCommit(_ node: Node, now: Instant) {
         guard commitJobs == 0, !sessionsAwaitingSync.isEmpty || !unwritten.isEmpty,
-            write(&node, now: now)
+            write(node, now: now)
         else { return }
         beginCommit()
     }

@@ -12,7 +12,7 @@ final class JoinIDFile: @unchecked Sendable {
     private var isRecorded: Bool
 
     /// Reads the file. Returns nil if the node has no join ID.
-    init?(_ configuration: ServerConfiguration) throws(DataDirectoryError) {
+    init?(_ configuration: GrepvineServerConfiguration) throws(DataDirectoryError) {
         guard let directory = configuration.dataDirectory, let id = configuration.joinID else {
             return nil
         }

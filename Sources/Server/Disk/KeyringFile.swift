@@ -4,7 +4,7 @@ import GrepvineTransport
 /// its owner can read it (mode 0600).
 struct KeyringFile {
     let directory: String
-    let fsync: FsyncPolicy
+    let fsync: NodeSyncPolicy
 
     private static let name = "keyring"
     static let magic = Array("GRVKEYS1".utf8)

@@ -19,7 +19,7 @@ package struct RecordFileReport: Sendable {
     package let usedBytes: Int
     package let size: Int
     /// Timestamp of the newest record.
-    package let latest: WallTime
+    package let latest: GrepvineTime
     /// Ranges of file offsets that are corrupt and are followed by valid records.
     package let corruptRanges: [Range<Int>]
     /// Number of bytes lost from the end of a truncated file.

@@ -13,7 +13,7 @@ import GrepvineTransport
 final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     // Sendable: after startup only the node's thread uses this object.
     let directory: String
-    let policy: FsyncPolicy
+    let policy: NodeSyncPolicy
     /// The node ID written to file headers. It changes if the node replaces another member, which
     /// happens before it has any records.
     var owner: NodeID
@@ -52,7 +52,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     static let checkpointFileName = "checkpoint"
 
-    init(directory: String, owner: NodeID, policy: FsyncPolicy) throws(DataDirectoryError) {
+    init(directory: String, owner: NodeID, policy: NodeSyncPolicy) throws(DataDirectoryError) {
         self.directory = directory + "/records"
         self.owner = owner
         self.policy = policy
@@ -246,7 +246,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     /// Writes newly appended records to their files. An error is fatal: the pending replies must
     /// not be sent.
-    func write(_ node: inout Node) throws(DataDirectoryError) {
+    func write(_ node: Node) throws(DataDirectoryError) {
         if let position = syncedEnd.take() { node.recordSync(upTo: position) }
         var failed: DataDirectoryError?
         node.drainLog { serial, offset, bytes in

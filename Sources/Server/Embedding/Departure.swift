@@ -16,7 +16,7 @@ struct Departure {
         case wait
         case propose
         case stop
-        case fail([Request], Failure)
+        case fail([Request], GrepvineFailure)
     }
 
     private static let retryInterval = Duration.seconds(1)
@@ -26,7 +26,7 @@ struct Departure {
     private var isAwaitingReply = false
     /// Whether a topology has listed the node as leaving.
     private var hasBegun = false
-    private var refusal: Failure?
+    private var refusal: GrepvineFailure?
 
     mutating func add(_ request: Request) {
         if requests.isEmpty { (hasBegun, refusal) = (false, nil) }
@@ -42,7 +42,7 @@ struct Departure {
         if state == .leaving {
             hasBegun = true
         } else if hasBegun {
-            return .fail(takeRequests(), Failure(.conflict, "the leave was aborted"))
+            return .fail(takeRequests(), GrepvineFailure(.conflict, "the leave was aborted"))
         }
         if let first = expired.first {
             requests.removeAll { $0.deadline <= now }
@@ -55,7 +55,9 @@ struct Departure {
 
     /// Handles the answer to a proposal. A refusal is retried if the council can regain its
     /// majority, or if the members are still changing.
-    mutating func handleReply(_ failure: Failure?, isClusterChanging: Bool = false, now: Instant)
+    mutating func handleReply(
+        _ failure: GrepvineFailure?, isClusterChanging: Bool = false, now: Instant
+    )
         -> Step
     {
         // Each attempt computes a plan, which would slow down a council that is about to decide.
@@ -72,10 +74,10 @@ struct Departure {
         return requests
     }
 
-    private func timeoutFailure(after timeout: Duration) -> Failure {
+    private func timeoutFailure(after timeout: Duration) -> GrepvineFailure {
         let detail =
             hasBegun ? "its partitions are still moving" : refusal?.message ?? "no decision yet"
-        return Failure(
+        return GrepvineFailure(
             .timedOut, "the node has not left within \(timeout): \(detail)",
             isDefinite: !hasBegun && !isAwaitingReply && refusal?.isDefinite == true)
     }

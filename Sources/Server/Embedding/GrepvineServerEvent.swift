@@ -89,7 +89,7 @@ struct ServerStatus: Sendable {
     }
 }
 
-extension Server {
+extension GrepvineServer {
     /// The changes of the node's readiness, of the members and of the topology. Any number of tasks
     /// may iterate over them.
     public var events: GrepvineServerEvents { GrepvineServerEvents(lifecycle: lifecycle) }

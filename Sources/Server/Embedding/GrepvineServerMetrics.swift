@@ -42,7 +42,7 @@ public struct GrepvineServerMetrics: Hashable, Sendable {
     /// missed; zero if there is none.
     public let replicaLag: [String: Duration]
 
-    init(_ node: borrowing Node) {
+    init(_ node: Node) {
         let (health, metrics) = (node.health, node.metrics)
         let evicted = node.store.statistics.evictions
         (keys, memoryUsed, memoryLimit) = (health.keys, health.memory, health.memoryLimit)
@@ -64,7 +64,7 @@ public struct GrepvineServerMetrics: Hashable, Sendable {
     }
 }
 
-extension Server {
+extension GrepvineServer {
     /// Returns the node's main metrics.
     ///
     /// - Throws: `notRunning` before `run()` and after the node has stopped, or `CancellationError`

@@ -8,7 +8,7 @@ import GrepvineTransport
 import Synchronization
 
 /// API for embedding a node in an application.
-extension Server {
+extension GrepvineServer {
     /// Checks the settings, binds the ports, loads the data directory and creates the node. Nothing
     /// is sent until `run()` is called.
     ///
@@ -22,10 +22,10 @@ extension Server {
             let name = configuration.node.name
             let log = configuration.hooks.logger.map { LogWriter(node: name, logger: $0) }
             try self.init(configuration, log: log ?? LogWriter(node: name))
-        } catch let failure as Failure {
-            throw Failure(.badConfiguration, failure.message)
+        } catch let failure as GrepvineFailure {
+            throw GrepvineFailure(.badConfiguration, failure.message)
         } catch {
-            throw Failure(error is TLSError ? .badConfiguration : .unavailable, "\(error)")
+            throw GrepvineFailure(error is TLSError ? .badConfiguration : .unavailable, "\(error)")
         }
     }
 
@@ -39,7 +39,8 @@ extension Server {
     ///   thread cannot be created or the node stops because of a fatal error.
     public func run() async throws {
         guard lifecycle.begin() else {
-            throw Failure(.alreadyRunning, "the server has already been run; create a new one")
+            throw GrepvineFailure(
+                .alreadyRunning, "the server has already been run; create a new one")
         }
         await withTaskCancellationHandler {
             await withCheckedContinuation { waiter in
@@ -55,7 +56,7 @@ extension Server {
         } onCancel: {
             shutDown()
         }
-        if let failure { throw Failure(.unavailable, failure) }
+        if let failure { throw GrepvineFailure(.unavailable, failure) }
     }
 
     /// Whether the node has joined a cluster, has received its partitions, can serve QUORUM reads
@@ -75,10 +76,10 @@ extension Server {
         try Task.checkCancellation()
         while let reason = notReadyReason {
             if lifecycle.hasStopped {
-                throw Failure(.notReady, "the node stopped before it was ready")
+                throw GrepvineFailure(.notReady, "the node stopped before it was ready")
             }
             if let timeout, SystemClock.instant() - start >= timeout {
-                throw Failure(
+                throw GrepvineFailure(
                     .timedOut, "the node is not ready after \(timeout.clamped): \(reason)")
             }
             try await Task.sleep(for: .milliseconds(5))
@@ -90,18 +91,20 @@ extension Server {
     package var hasLeftCluster: Bool { lifecycle.hasLeft }
 
     /// Queues `work`, which runs exactly once on the node's thread, at the latest during shutdown.
-    func post(_ work: @escaping @Sendable (Server) -> Void) throws(Failure) {
+    func post(_ work: @escaping @Sendable (GrepvineServer) -> Void) throws(GrepvineFailure) {
         guard !hostRequests.post(work) else { return }
         if hostRequests.hasClosed { throw .nodeStopped }
-        throw Failure(.overloaded, "\(hostRequests.capacity) calls are waiting for the node")
+        throw GrepvineFailure(
+            .overloaded, "\(hostRequests.capacity) calls are waiting for the node")
     }
 
     /// Runs `work` on the node's thread, and waits until it has passed on its result.
     func perform<Value: Sendable>(
-        _ work: @escaping @Sendable (Server, CheckedContinuation<Value, any Error>) -> Void
+        _ work: @escaping @Sendable (GrepvineServer, CheckedContinuation<Value, any Error>) -> Void
     ) async throws -> Value {
         guard lifecycle.hasStarted else {
-            throw Failure(.notRunning, "the node is not running; call run() or use withServer")
+            throw GrepvineFailure(
+                .notRunning, "the node is not running; call run() or use withServer")
         }
         return try await withCheckedThrowingContinuation { result in
             do { try post { work($0, result) } } catch { result.resume(throwing: error) }
@@ -110,7 +113,7 @@ extension Server {
 
     /// Returns a value that is computed from the node on its thread.
     package func inspect<Value: Sendable>(
-        _ body: @escaping @Sendable (borrowing Node) -> Value
+        _ body: @escaping @Sendable (Node) -> Value
     ) async throws -> Value {
         try Task.checkCancellation()
         return try await perform { $1.resume(returning: body($0.node)) }
@@ -121,8 +124,8 @@ extension Server {
     }
 }
 
-extension Failure {
-    static let nodeStopped = Failure(.notRunning, "the node has stopped")
+extension GrepvineFailure {
+    static let nodeStopped = GrepvineFailure(.notRunning, "the node has stopped")
 }
 
 /// Starts a node, waits until it is ready, runs `body`, and then shuts the node down as the
@@ -143,7 +146,7 @@ extension Failure {
 public func withServer<Value>(
     _ configuration: GrepvineServerConfiguration, _ body: (GrepvineServer) async throws -> Value
 ) async throws -> Value {
-    let server = try Server(configuration)
+    let server = try GrepvineServer(configuration)
     let running = Task { try await server.run() }
     do {
         try await server.whenReady()
@@ -170,7 +173,7 @@ public enum GrepvineShutdown: Hashable, Sendable {
 }
 
 /// Leaving the cluster at the request of the application.
-extension Server {
+extension GrepvineServer {
     /// The session in whose name the node proposes its own leave. No connection has this ID.
     static let departureSession: UInt64 = 1
 
@@ -224,18 +227,19 @@ extension Server {
     }
 
     func handleDepartureReply(_ response: Response) {
-        let failure: Failure? = if case .failure(let failure) = response { failure } else { nil }
+        let failure: GrepvineFailure? =
+            if case .failure(let failure) = response { failure } else { nil }
         let isChanging = failure != nil && node.isStopping && node.clusterView?.isChanging == true
         take(departure.handleReply(failure, isClusterChanging: isChanging, now: now.instant))
     }
 
     /// Starts the node again without its data, unless it is about to stop.
-    func rejoin(through addresses: [Address]) {
+    func rejoin(through addresses: [GrepvineAddress]) {
         guard departure.requests.isEmpty, stopDeadline == nil else { return beginShutdown() }
         for session in Array(sessions.values) { closeSession(session) }
         drainEffects()
         stopTracing()
-        node.rejoin(through: addresses)
+        node = node.rejoining(through: addresses)
         startTracing()
         publishStatus()
     }
@@ -248,7 +252,7 @@ extension Server {
         let reason = failure ?? "the node was stopped before it had left"
         for request in departure.takeRequests() {
             request.caller?.resume(
-                with: isOutside ? .success(()) : .failure(Failure(.notRunning, reason)))
+                with: isOutside ? .success(()) : .failure(GrepvineFailure(.notRunning, reason)))
         }
     }
 
@@ -284,7 +288,7 @@ extension Server {
 }
 
 /// Clients in the node's own process (docs/design/client.md).
-extension Server {
+extension GrepvineServer {
     /// Creates and starts a client that reaches this node without a socket, and the other nodes
     /// over the network.
     ///
@@ -309,7 +313,7 @@ extension Server {
     }
 
     /// The settings for a client of this node's cluster, except those for TLS.
-    package func clientConfiguration(seeds: [Address]) -> GrepvineClientConfiguration {
+    package func clientConfiguration(seeds: [GrepvineAddress]) -> GrepvineClientConfiguration {
         var settings = GrepvineClientConfiguration(
             seeds: seeds, cluster: configuration.node.cluster)
         (settings.name, settings.hooks) = (configuration.node.name, configuration.hooks)
@@ -321,7 +325,7 @@ extension Server {
         var settings = settings
         if settings.tls == nil, let files = configuration.tls, configuration.tlsMode != .accept {
             settings.tls =
-                settings.credentials == nil ? files : TLSConfiguration(caFile: files.caFile)
+                settings.credentials == nil ? files : GrepvineTLSConfiguration(caFile: files.caFile)
         }
         let client = GrepvineClient(settings)
         try client.start()
@@ -353,8 +357,10 @@ extension Server {
     }
 
     /// Serves a get on the client's thread, which must be inside the gate.
-    fileprivate func read(_ key: Key, _ level: Consistency?, atLeast: Version?, on id: UInt64)
-        -> (entry: Entry?, time: WallTime)?
+    fileprivate func read(
+        _ key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion?, on id: UInt64
+    )
+        -> (entry: GrepvineEntry?, time: GrepvineTime)?
     {
         let time = SystemClock.now()
         // Timers that are due come first. After a pause of the process, they find out what the node
@@ -403,35 +409,41 @@ struct LentReadTimer {
 private struct InProcessAccess: InProcessNode {
     private static let lastID = Atomic<UInt64>(0)
 
-    private weak var server: Server?
+    private weak var server: GrepvineServer?
     /// The addresses that the node advertises to its peers and to clients.
-    private let addresses: [Address]
+    private let addresses: [GrepvineAddress]
 
-    init(_ server: Server) {
+    init(_ server: GrepvineServer) {
         let (address, node) = (server.address, server.configuration.node)
         self.server = server
         addresses = [
             address,
-            Address(host: node.clientHost ?? address.host, port: node.clientPort ?? address.port),
+            GrepvineAddress(
+                host: node.clientHost ?? address.host, port: node.clientPort ?? address.port),
         ]
     }
 
     /// A later node may listen at the address of one that has stopped.
-    func isAt(_ address: Address) -> Bool {
+    func isAt(_ address: GrepvineAddress) -> Bool {
         addresses.contains(address) && server?.lifecycle.hasStopped == false
     }
 
-    func connect(certificateName: String?) throws(Failure) -> (pipe: MemoryPipe, id: UInt64) {
+    func connect(certificateName: String?) throws(GrepvineFailure) -> (pipe: MemoryPipe, id: UInt64)
+    {
         let (near, far): (MemoryPipe, MemoryPipe)
-        do { (near, far) = try MemoryPipe.pair() } catch { throw Failure(.unavailable, "\(error)") }
+        do { (near, far) = try MemoryPipe.pair() } catch {
+            throw GrepvineFailure(.unavailable, "\(error)")
+        }
         let id = Self.lastID.add(1, ordering: .relaxed).newValue
         guard let server else { throw .nodeStopped }
         try server.post { $0.accept(far, id: id, certificateName: certificateName) }
         return (near, id)
     }
 
-    func read(_ key: Key, _ level: Consistency?, atLeast: Version?, on id: UInt64)
-        -> (entry: Entry?, time: WallTime)?
+    func read(
+        _ key: GrepvineKey, _ level: GrepvineConsistency?, atLeast: GrepvineVersion?, on id: UInt64
+    )
+        -> (entry: GrepvineEntry?, time: GrepvineTime)?
     {
         guard let server else { return nil }
         return server.gate.enter { server.read(key, level, atLeast: atLeast, on: id) }

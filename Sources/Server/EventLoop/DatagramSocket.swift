@@ -23,7 +23,7 @@ package final class DatagramSocket {
     private var queued = 0
 
     /// Binds to `address`. Resolving a host name may block. With port 0, the system chooses a port.
-    package init(_ address: Address) throws(SocketError) {
+    package init(_ address: GrepvineAddress) throws(SocketError) {
         guard var cAddress = try Resolver.resolve(address).first?.cAddress else {
             throw SocketError(.bind, address: address.description, code: EADDRNOTAVAIL)
         }

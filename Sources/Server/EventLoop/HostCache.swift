@@ -14,14 +14,14 @@ struct HostCache {
 
     static let lookupInterval = Duration.seconds(2)
     private static let capacity = 8192
-    private var entries: [Address: Entry] = [:]
+    private var entries: [GrepvineAddress: Entry] = [:]
 
     /// The last known address of a host.
-    subscript(host: Address) -> SocketAddress? { entries[host]?.target }
+    subscript(host: GrepvineAddress) -> SocketAddress? { entries[host]?.target }
 
     /// Returns where to send a datagram, and whether the caller must start a lookup. A datagram
     /// without a target is kept until that lookup ends.
-    mutating func route(_ datagram: [UInt8], to host: Address, now: Instant)
+    mutating func route(_ datagram: [UInt8], to host: GrepvineAddress, now: Instant)
         -> (target: SocketAddress?, needsLookup: Bool)
     {
         if entries.count >= Self.capacity { entries = [:] }
@@ -35,13 +35,15 @@ struct HostCache {
 
     /// Records the result of a lookup, and returns the datagram that waited for it. A failed lookup
     /// leaves the previous address in place.
-    mutating func finishLookup(of host: Address, found: SocketAddress?, now: Instant) -> [UInt8]? {
+    mutating func finishLookup(of host: GrepvineAddress, found: SocketAddress?, now: Instant)
+        -> [UInt8]?
+    {
         guard let entry = entries[host] else { return nil }
         entries[host] = Entry(target: found ?? entry.target, nextLookup: now + Self.lookupInterval)
         return entry.waiting
     }
 
-    private static func entry(for host: Address, now: Instant) -> Entry {
+    private static func entry(for host: GrepvineAddress, now: Instant) -> Entry {
         let numeric = SocketAddress(host)
         return Entry(target: numeric, nextLookup: numeric == nil ? now : .distantFuture)
     }

@@ -10,7 +10,7 @@ struct Listeners {
     /// Binds all listeners and the gossip socket. RPC (TCP) and gossip (UDP) share a port number,
     /// so port 0 selects a number that is free for both.
     static func bind(
-        _ configuration: ServerConfiguration
+        _ configuration: GrepvineServerConfiguration
     ) throws(SocketError) -> (Listeners, DatagramSocket) {
         let (rpc, datagrams) = try bindClusterPort(configuration.listenHost, configuration.port)
         return (
@@ -26,22 +26,22 @@ struct Listeners {
         _ host: String, _ port: UInt16?
     ) throws(SocketError) -> Listener? {
         guard let port else { return nil }
-        return try Listener(Address(host: host, port: port))
+        return try Listener(GrepvineAddress(host: host, port: port))
     }
 
     private static func bindClusterPort(
         _ host: String, _ port: UInt16
     ) throws(SocketError) -> (Listener, DatagramSocket) {
         for _ in 0..<15 {
-            let rpc = try Listener(Address(host: host, port: port))
-            let address = Address(host: host, port: rpc.local.port)
+            let rpc = try Listener(GrepvineAddress(host: host, port: port))
+            let address = GrepvineAddress(host: host, port: rpc.local.port)
             do throws(SocketError) {
                 return (rpc, try DatagramSocket(address))
             } catch {
                 guard port == 0, error.isAddressInUse else { throw error }
             }
         }
-        let rpc = try Listener(Address(host: host, port: port))
-        return (rpc, try DatagramSocket(Address(host: host, port: rpc.local.port)))
+        let rpc = try Listener(GrepvineAddress(host: host, port: port))
+        return (rpc, try DatagramSocket(GrepvineAddress(host: host, port: rpc.local.port)))
     }
 }

@@ -10,7 +10,7 @@ import GrepvineTransport
 /// State of the outbound connection to one peer. The server reconnects for as long as the node
 /// lists the peer.
 struct PeerLink {
-    var address: Address
+    var address: GrepvineAddress
     /// ID of the connection's session; nil while disconnected.
     var session: UInt64?
     var isResolving = false
@@ -68,7 +68,7 @@ struct PeerArrival {
     let deadline: Instant
 }
 
-extension Server {
+extension GrepvineServer {
     func recordArrival(of peer: NodeID, on session: ServerSession) {
         peerArrivals = peerArrivals.filter { now.instant < $0.value.deadline }
         peerArrivals[peer] = PeerArrival(
@@ -77,7 +77,7 @@ extension Server {
     }
 
     /// The socket address of the established outbound connection to a peer's advertised address.
-    private func connectedAddress(of address: Address) -> SocketAddress? {
+    private func connectedAddress(of address: GrepvineAddress) -> SocketAddress? {
         for link in links.values where link.address == address {
             guard let session = link.session.flatMap({ sessions[$0] }), session.link?.state == .up
             else { continue }
@@ -150,7 +150,7 @@ extension Server {
             links.values.filter { !$0.isResolving }.map(\.deadline).min() ?? .distantFuture
     }
 
-    private func resolve(_ id: NodeID, _ address: Address) {
+    private func resolve(_ id: NodeID, _ address: GrepvineAddress) {
         links[id]?.isResolving = true
         if !lookUp(address, then: { .resolved(id, address, $0) }) {
             handleResolved(id, address, nil)
@@ -160,7 +160,7 @@ extension Server {
     /// Resolves a host name on a separate thread, because a DNS lookup can take seconds. Returns
     /// false if no thread can be started.
     private func lookUp(
-        _ host: Address, then command: @escaping @Sendable (SocketAddress?) -> Command
+        _ host: GrepvineAddress, then command: @escaping @Sendable (SocketAddress?) -> Command
     )
         -> Bool
     {
@@ -170,7 +170,7 @@ extension Server {
         }
     }
 
-    func handleResolved(_ id: NodeID, _ address: Address, _ found: SocketAddress?) {
+    func handleResolved(_ id: NodeID, _ address: GrepvineAddress, _ found: SocketAddress?) {
         guard links[id]?.address == address else { return }
         links[id]?.isResolving = false
         if let found { connect(id, to: found) } else { handleLinkFailure(id) }
@@ -236,10 +236,10 @@ extension Server {
 }
 
 /// Passes gossip datagrams between the UDP socket and the node, encrypting and decrypting them.
-extension Server {
+extension GrepvineServer {
     func receiveDatagrams() {
         for _ in 0..<8 {
-            var inbound: [([UInt8], Address)] = []
+            var inbound: [([UInt8], GrepvineAddress)] = []
             let count = (try? datagrams.receive { inbound.append((Array($0), $1.address)) }) ?? 0
             for (bytes, address) in inbound {
                 let way = DelayQueue.Destination.incomingDatagram(from: address)
@@ -251,12 +251,12 @@ extension Server {
         }
     }
 
-    func receive(datagram bytes: [UInt8], from address: Address) {
+    func receive(datagram bytes: [UInt8], from address: GrepvineAddress) {
         let event = vault?.event(for: bytes, from: address)
         node.handle(event ?? .datagram(bytes, from: address), at: now)
     }
 
-    func sendDatagram(_ bytes: [UInt8], to address: Address) {
+    func sendDatagram(_ bytes: [UInt8], to address: GrepvineAddress) {
         var bytes = bytes
         if GossipDatagramFraming.format(of: bytes[...]) == .encrypted {
             guard let vault else {
@@ -275,12 +275,13 @@ extension Server {
         }
     }
 
-    func handleResolved(gossipHost host: Address, _ found: SocketAddress?) {
+    func handleResolved(gossipHost host: GrepvineAddress, _ found: SocketAddress?) {
         let waiting = gossipHosts.finishLookup(of: host, found: found, now: now.instant)
         if let waiting, let found { send(datagram: waiting, to: found, host) }
     }
 
-    private func send(datagram bytes: [UInt8], to target: SocketAddress, _ address: Address) {
+    private func send(datagram bytes: [UInt8], to target: SocketAddress, _ address: GrepvineAddress)
+    {
         for _
             in 0..<injectFaults(
                 datagram: bytes, address, .outgoing, on: .outgoingDatagram(to: target))
@@ -323,7 +324,7 @@ extension Server {
     /// Loads the gossip keys, and stores them unless they came from `file`. Returns nil if
     /// encryption is off.
     static func loadKeyVault(
-        _ configuration: ServerConfiguration, _ file: KeyringFile?
+        _ configuration: GrepvineServerConfiguration, _ file: KeyringFile?
     ) throws(DataDirectoryError) -> (vault: KeyVault, isFromFile: Bool)? {
         guard let (keys, isFromFile) = try configuration.gossipKeyring() else { return nil }
         if !isFromFile { try file?.write(keys) }
@@ -335,7 +336,7 @@ extension Server {
 
 /// Fault injection on the traffic between this node and its peers. It is inactive without
 /// `--enable-chaos`, and is never applied to client connections.
-extension Server {
+extension GrepvineServer {
     static func makeFaultFilter(_ configuration: NodeConfiguration) -> FaultFilter? {
         guard configuration.allowsChaos else { return nil }
         return FaultFilter(seed: NodeID.random().low, maxFrameSize: FrameHeader.maxFrameSize)
@@ -343,7 +344,7 @@ extension Server {
 
     /// Executes a client's request to show, set or remove faults.
     func perform(_ request: ChaosRequest) -> Response {
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             try apply(request)
             return .chaos(chaosReport)
         } catch {
@@ -351,7 +352,7 @@ extension Server {
         }
     }
 
-    private func apply(_ request: ChaosRequest) throws(Failure) {
+    private func apply(_ request: ChaosRequest) throws(GrepvineFailure) {
         switch request {
         case .show: break
         case .set(let faults, let name, let directions, let duration):
@@ -368,11 +369,11 @@ extension Server {
     }
 
     /// Looks up a peer by name. A nil name means all peers and yields nil.
-    private func peer(named name: String?) throws(Failure) -> NodeID? {
+    private func peer(named name: String?) throws(GrepvineFailure) -> NodeID? {
         guard let name else { return nil }
         if let peer = node.context.peers.all.first(where: { $0.name == name }) { return peer.id }
         let names = node.context.peers.all.map(\.name).joined(separator: ", ")
-        throw Failure(.badRequest, "this node has no peer \(name); its peers are: \(names)")
+        throw GrepvineFailure(.badRequest, "this node has no peer \(name); its peers are: \(names)")
     }
 
     private var chaosReport: ChaosReport {
@@ -404,7 +405,7 @@ extension Server {
 }
 
 /// Timers of fault injection.
-extension Server {
+extension GrepvineServer {
     /// Expires fault rules and delivers the traffic whose delay has elapsed. Runs first in a loop
     /// iteration, so that newer traffic cannot overtake it.
     func releaseDelayedTraffic() {
@@ -435,18 +436,18 @@ extension Server {
             guard let session = sessions[id] else { return }
             var frames = IOBuffer()
             frames.append(item.bytes)
-            session.receive(frames: &frames, node: &node)
+            session.receive(frames: &frames, node: node)
             markDirty(session)
         }
     }
 }
 
 /// Applies the fault rules to datagrams and frames.
-extension Server {
+extension GrepvineServer {
     /// Returns how many copies of a datagram to deliver now: 0 if it is dropped or delayed, more
     /// than 1 if it is duplicated.
     func injectFaults(
-        datagram: [UInt8], _ address: Address, _ direction: FaultInjector.Direction,
+        datagram: [UInt8], _ address: GrepvineAddress, _ direction: FaultInjector.Direction,
         on way: DelayQueue.Destination
     ) -> Int {
         guard faultFilter != nil else { return 1 }
@@ -458,7 +459,7 @@ extension Server {
 
     /// Returns the peer with this address. A peer may be configured by host name while datagrams
     /// carry IP addresses, so resolved addresses are compared too.
-    private func peer(at address: Address) -> NodeID? {
+    private func peer(at address: GrepvineAddress) -> NodeID? {
         node.context.peers.all.first {
             $0.address == address
                 || (connectedAddress(of: $0.address) ?? gossipHosts[$0.address])?.address == address
@@ -491,7 +492,7 @@ extension Server {
             frames: frames, peer, .incoming, on: .incomingFrame(session: session.id),
             now: now.instant, into: &passing)
         session.connection.input.consume(consumed ?? 0)
-        session.receive(frames: &passing, node: &node)
+        session.receive(frames: &passing, node: node)
         return true
     }
 

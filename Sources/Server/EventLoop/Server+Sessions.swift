@@ -9,7 +9,7 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// Connection handling: accepts, reads, writes, and disconnects slow clients.
-extension Server {
+extension GrepvineServer {
     func accept(_ listener: Listener, _ make: (Connection) -> ServerSession) {
         for _ in 0..<256 {
             guard let accepted = acceptNext(of: listener) else { return }
@@ -111,7 +111,7 @@ extension Server {
                 return sessionsWithInput.append(session)
             }
             let wasHandshaking = session.isHandshaking
-            if !injectInputFaults(of: session) { session.receive(node: &node) }
+            if !injectInputFaults(of: session) { session.receive(node: node) }
             if wasHandshaking, !session.isHandshaking { handleHandshake(session) }
             trackPartialInput(session)
         case .wouldBlock: break
@@ -158,7 +158,7 @@ extension Server {
         }
         prefetches.removeAll(keepingCapacity: true)
         for session in sessionsWithInput {
-            session.receive(node: &node)
+            session.receive(node: node)
             trackPartialInput(session)
             // The session's commands are waiting for other replicas, so it needs no flush yet.
             if session.connection.output.isEmpty, session.isWaiting, !session.isPaused,
@@ -217,10 +217,10 @@ extension Server {
             if session.isThrottled { throttle(session) }
             if let values = session.takeAwaitedValues() { read(values, for: session) }
         }
-        guard withDisk({ $0.write(&node, now: now.instant) }) ?? true else { return }
+        guard withDisk({ $0.write(node, now: now.instant) }) ?? true else { return }
         let durableEnd = disk?.durableOutputEnd(of: session) ?? .max
         let outcome = session.connection.flush(upTo: durableEnd)
-        if outcome == .done, session.refill(node: &node) {
+        if outcome == .done, session.refill(node: node) {
             // A subscriber that reads quickly must not keep the loop for all of a large message.
             let mayContinue = session.isQueued || SystemClock.instant() < now.instant + Self.maxTurn
             return mayContinue ? markDirty(session) : enqueue(session, in: &runnableSessions)
@@ -292,7 +292,7 @@ extension Server {
             handleLinkClosed(link, didTimeOut: session.connection.didTimeOut)
         } else {
             commandLog.forget(session.id)
-            session.release(node: &node)
+            session.release(node: node)
             session.recordAnsweredRequests(in: &node.context.metrics.operations)
             node.handle(.sessionClosed(session.id), at: now)
         }
@@ -303,7 +303,7 @@ extension Server {
         logEvent(
             .warning, "slow-connection-closed",
             ["address": .text(session.connection.peer.description), "reason": .text(reason)])
-        if mayReply, session.timeOutRequest(node: &node) { return markDirty(session) }
+        if mayReply, session.timeOutRequest(node: node) { return markDirty(session) }
         closeSession(session)
     }
 
@@ -367,7 +367,7 @@ extension Server {
 }
 
 /// Enforces `maxConnections` and the file descriptor limit.
-extension Server {
+extension GrepvineServer {
     /// Number of extra connections accepted above the client limit, per protocol (Redis, RPC,
     /// HTTP). When all are in use, a new connection replaces the oldest, so idle connections cannot
     /// lock out a health check, a tool, or a peer that has not completed its handshake.
@@ -471,7 +471,7 @@ extension timeval {
 }
 
 /// Enforcement of the `MemoryBudget` on client connections (docs/design/node.md).
-extension Server {
+extension GrepvineServer {
     /// Counts what a client's connection holds.
     @inline(__always)
     func countMemory(of session: ServerSession) {
@@ -487,7 +487,7 @@ extension Server {
     func reserveInput(of session: ServerSession) -> Bool {
         // The input of a client in this process takes memory whether or not it is read.
         guard session.isClient, session.inProcessID == nil else { return true }
-        return session.budget.reserveInput(session.memory, session.connection.input, &node.context)
+        return session.budget.reserveInput(session.memory, session.connection.input, node.context)
     }
 
     /// Lets the kernel take the bursts of a lagging subscriber, which is cheaper than queueing
@@ -552,13 +552,13 @@ extension Server {
 }
 
 /// The event loop's part in authentication.
-extension Server {
+extension GrepvineServer {
     /// Applies changed users and tokens to the open connections. Those that have lost their
     /// credentials are closed at once, without their outstanding replies (rule U2). A stream of
     /// changes gets its error record first, unless its reader is behind.
     func revalidateSessions() {
         for session in sessions.values.sorted(by: { $0.id < $1.id })
-        where !session.revalidate(node: &node) {
+        where !session.revalidate(node: node) {
             session.isClosing = true
             if session.hasInterruptedFeed, session.stalledOutput == nil {
                 markDirty(session)
@@ -571,7 +571,7 @@ extension Server {
     /// Closes a connection that must log in and has not done so in time. Returns whether it did.
     private func closeIfLoginTimedOut(_ session: ServerSession) -> Bool {
         guard !node.allowsAnonymousClients, session.admissionDeadline == nil,
-            !session.isAuthenticated(node: &node)
+            !session.isAuthenticated(node: node)
         else {
             session.loginDeadline = nil
             return false

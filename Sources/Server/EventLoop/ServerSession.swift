@@ -9,13 +9,11 @@ import GrepvineTransport
 
 /// One connection of the event loop: its socket, its protocol handler and its scheduling state.
 final class ServerSession {
-    // Swift's run-time exclusivity checks are off for the properties below: only the event loop
-    // thread uses a session, and the checks would cost a few percent.
     /// The protocol handler. Exactly one of these four properties is non-nil.
-    @exclusivity(unchecked) private var resp: RedisConnection?
-    @exclusivity(unchecked) private var rpc: RPCSession?
-    @exclusivity(unchecked) private var http: HTTPSession?
-    @exclusivity(unchecked) private(set) var link: OutboundPeerSession?
+    private var resp: RedisConnection?
+    private var rpc: RPCSession?
+    private var http: HTTPSession?
+    private(set) var link: OutboundPeerSession?
 
     /// The protocol of a connection. Outbound connections to peers count as `rpc`.
     enum Frontend: Hashable { case resp, rpc, http }
@@ -23,49 +21,49 @@ final class ServerSession {
     let id: UInt64
     let connection: Connection
     /// The events for which the socket is registered with the poller.
-    @exclusivity(unchecked) var interest: PollInterest = [.read, .edgeTriggered]
+    var interest: PollInterest = [.read, .edgeTriggered]
     /// Whether the session is queued to be flushed in this loop iteration.
-    @exclusivity(unchecked) var isDirty = false
+    var isDirty = false
     /// Whether the remote end is a peer node, which does not count towards the client limit.
-    @exclusivity(unchecked) var isPeer = false
+    var isPeer = false
     /// Whether the connection was accepted above the client limit.
     var isOverflow = false
     /// Whether to close the connection once its remaining output is sent.
-    @exclusivity(unchecked) var isClosing = false
+    var isClosing = false
     /// Set during shutdown: the client receives its outstanding replies, but no new request is
     /// started.
-    @exclusivity(unchecked) var isDraining = false
+    var isDraining = false
     /// Whether the protocol handler has stopped consuming input because of backpressure.
-    @exclusivity(unchecked) private(set) var isPaused = false
+    private(set) var isPaused = false
     /// Whether the remote end has shut down its sending side.
-    @exclusivity(unchecked) var isHalfClosed = false
+    var isHalfClosed = false
     /// When to close a connection whose sending side is shut down. Its input is discarded.
-    @exclusivity(unchecked) var lingerDeadline: Instant?
+    var lingerDeadline: Instant?
     /// The last loop iteration in which the session resumed processing its buffered input.
-    @exclusivity(unchecked) var lastResumedIteration: UInt64 = 0
+    var lastResumedIteration: UInt64 = 0
     /// Whether the session is already in one of the server's queues of sessions to resume
     /// (`runnableSessions` or `throttledSessions`).
-    @exclusivity(unchecked) var isQueued = false
+    var isQueued = false
     /// The nanoseconds that the session's last turn took, and its rank in the queue for the next.
-    @exclusivity(unchecked) var turn: (length: Int64, rank: Int64) = (0, 0)
+    var turn: (length: Int64, rank: Int64) = (0, 0)
     /// When an incomplete command started waiting for more input, and the total bytes received by
     /// then.
-    @exclusivity(unchecked) var partialInput: (since: Instant, bytes: UInt64)?
+    var partialInput: (since: Instant, bytes: UInt64)?
     /// The offset in the output (see `Connection.outputEnd`) up to which replies are covered by a
     /// completed fsync and may be sent.
-    @exclusivity(unchecked) var durableEnd: UInt64 = 0
+    var durableEnd: UInt64 = 0
     /// Whether the session is queued for the next fsync.
-    @exclusivity(unchecked) var isAwaitingSync = false
-    @exclusivity(unchecked) var budget: ConnectionBudget
+    var isAwaitingSync = false
+    var budget: ConnectionBudget
     /// When the socket stopped accepting output, and the bytes transferred by then (`progress`).
     /// Used to detect a client that reads too slowly.
-    @exclusivity(unchecked) var stalledOutput: (since: Instant, bytes: UInt64)?
+    var stalledOutput: (since: Instant, bytes: UInt64)?
     /// When the TLS handshake times out. While it is set, no input reaches the protocol handler.
-    @exclusivity(unchecked) var admissionDeadline: Instant?
+    var admissionDeadline: Instant?
     /// When the connection is closed unless it has logged in.
     var loginDeadline: Instant?
     /// The ID by which a client in this process refers to the connection.
-    @exclusivity(unchecked) var inProcessID: UInt64?
+    var inProcessID: UInt64?
     /// When an HTTP connection was accepted.
     private var acceptTime: Instant?
 
@@ -98,25 +96,25 @@ final class ServerSession {
 
     /// Parses a Redis client's input ahead of execution and collects the keys to prefetch. Returns
     /// false if the input should be processed immediately instead.
-    func prepare(node: borrowing Node, into prefetches: inout [RecordStore.Prefetch]) -> Bool {
+    func prepare(node: Node, into prefetches: inout [RecordStore.Prefetch]) -> Bool {
         resp?.prepare(
             connection.input, node: node, output: connection.output, into: &prefetches) ?? false
     }
 
     /// Passes the buffered input to the protocol handler.
-    func receive(node: inout Node) {
+    func receive(node: Node) {
         if isDraining, !isPeer, link == nil, http == nil, resp?.isMidCommand != true { return }
         if resp != nil {
-            resp!.receive(&connection.input, node: &node, output: &connection.output)
+            resp!.receive(&connection.input, node: node, output: &connection.output)
             isClosing = isClosing || resp!.isClosing
         } else if rpc != nil {
-            rpc!.receive(&connection.input, node: &node, output: &connection.output)
+            rpc!.receive(&connection.input, node: node, output: &connection.output)
             isClosing = isClosing || rpc!.state == .closing
         } else if http != nil {
-            http!.receive(&connection.input, node: &node, output: &connection.output)
+            http!.receive(&connection.input, node: node, output: &connection.output)
             isClosing = isClosing || http!.isClosing
         } else {
-            link!.receive(&connection.input, node: &node)
+            link!.receive(&connection.input, node: node)
             isClosing = isClosing || link!.state == .closing
         }
         isPaused = !wantsInput || http?.hasYielded == true
@@ -161,58 +159,58 @@ final class ServerSession {
 
     /// Processes frames passed on by the fault injector, instead of those in the connection's input
     /// buffer.
-    func receive(frames: inout IOBuffer, node: inout Node) {
-        rpc?.receive(&frames, node: &node, output: &connection.output, canDefer: false)
+    func receive(frames: inout IOBuffer, node: Node) {
+        rpc?.receive(&frames, node: node, output: &connection.output, canDefer: false)
         isClosing = isClosing || rpc?.state == .closing
     }
 
     /// Applies a change of the users and tokens. Returns false if the connection must be closed.
-    func revalidate(node: inout Node) -> Bool {
-        resp?.revalidate(node: &node) ?? rpc?.revalidate(node: &node)
-            ?? http?.revalidate(node: &node, output: &connection.output) ?? true
+    func revalidate(node: Node) -> Bool {
+        resp?.revalidate(node: node) ?? rpc?.revalidate(node: node)
+            ?? http?.revalidate(node: node, output: &connection.output) ?? true
     }
 
     /// Returns whether the remote end has proved who it is. Outbound connections count as such.
-    func isAuthenticated(node: inout Node) -> Bool {
-        resp?.hasIdentity(node: &node) ?? rpc?.isAuthenticated ?? http?.isAuthenticated ?? true
+    func isAuthenticated(node: Node) -> Bool {
+        resp?.hasIdentity(node: node) ?? rpc?.isAuthenticated ?? http?.isAuthenticated ?? true
     }
 
     /// Returns whether an RPC client may read the key without a request.
-    func mayGet(_ key: Key) -> Bool { !isClosing && rpc?.mayGet(key) == true }
+    func mayGet(_ key: GrepvineKey) -> Bool { !isClosing && rpc?.mayGet(key) == true }
 
     /// Tells an RPC client of a changed topology. Returns whether there is new output.
-    func announceTopology(of node: borrowing Node) -> Bool {
+    func announceTopology(of node: Node) -> Bool {
         guard !isClosing, lingerDeadline == nil else { return false }
         return rpc?.announceTopology(node: node, output: &connection.output) ?? false
     }
 
     /// Delivers the response to a request that completed asynchronously.
-    func deliver(_ response: Response, _ number: UInt64, node: inout Node) {
+    func deliver(_ response: Response, _ number: UInt64, node: Node) {
         if resp != nil {
-            resp!.deliver(response, number, node: &node, output: &connection.output)
+            resp!.deliver(response, number, node: node, output: &connection.output)
             isClosing = isClosing || resp!.isClosing
         }
         rpc?.deliver(response, number, node: node, output: &connection.output)
         if http != nil {
-            http!.deliver(response, number, node: &node, output: &connection.output)
+            http!.deliver(response, number, node: node, output: &connection.output)
             (isClosing, isPaused) = (isClosing || http!.isClosing, true)
         }
     }
 
     /// Delivers the replies to a Redis client's plain GETs and SETs (the fast path) that completed
     /// asynchronously.
-    func deliver(_ run: Range<Int>, of replies: borrowing FastPathReplies, node: inout Node) {
+    func deliver(_ run: Range<Int>, of replies: borrowing FastPathReplies, node: Node) {
         guard let resp else { return }
         for index in run {
             resp.deliver(
-                replies.replies[index], of: replies, node: &node, output: &connection.output)
+                replies.replies[index], of: replies, node: node, output: &connection.output)
         }
     }
 
-    func deliver(_ keys: KeyspaceQueryResult, _ number: UInt64, node: inout Node) {
-        resp?.deliver(keys, number, node: &node, output: &connection.output)
+    func deliver(_ keys: KeyspaceQueryResult, _ number: UInt64, node: Node) {
+        resp?.deliver(keys, number, node: node, output: &connection.output)
         if http != nil {
-            http!.deliver(keys, number, node: &node, output: &connection.output)
+            http!.deliver(keys, number, node: node, output: &connection.output)
             (isClosing, isPaused) = (isClosing || http!.isClosing, true)
         }
     }
@@ -229,27 +227,27 @@ final class ServerSession {
 
     func deliver(line: [UInt8]) { resp?.deliver(line: line, output: &connection.output) }
 
-    func find(_ selection: KeySelection, for number: UInt64, node: inout Node) {
-        resp?.scanKeys(selection, for: number, node: &node)
+    func find(_ selection: KeySelection, for number: UInt64, node: Node) {
+        resp?.scanKeys(selection, for: number, node: node)
         let cause = "a script that lists keys needs a Redis connection"
-        let failure = Failure(.badRequest, cause: cause, outcome: .notApplied)
+        let failure = GrepvineFailure(.badRequest, cause: cause, outcome: .notApplied)
         rpc?.deliver(.failure(failure), number, node: node, output: &connection.output)
     }
 
-    func deliver(_ text: String, _ number: UInt64, node: inout Node) {
-        resp?.deliver(text, number, node: &node, output: &connection.output)
+    func deliver(_ text: String, _ number: UInt64, node: Node) {
+        resp?.deliver(text, number, node: node, output: &connection.output)
     }
 
     /// Ends a Redis client's session for CLIENT KILL.
-    func kill(node: inout Node) {
-        resp?.kill(node: &node)
+    func kill(node: Node) {
+        resp?.kill(node: node)
         isClosing = true
     }
 
     /// Lets the client have its outstanding replies, because the node is shutting down.
-    func drain(node: inout Node) {
+    func drain(node: Node) {
         isDraining = true
-        http?.drain(node: &node, output: &connection.output)
+        http?.drain(node: node, output: &connection.output)
         isClosing = isClosing || hasInterruptedFeed
     }
 
@@ -257,17 +255,17 @@ final class ServerSession {
     var hasInterruptedFeed: Bool { http?.hasInterruptedFeed == true }
 
     /// Answers an HTTP request that arrives too slowly. Returns false for other protocols.
-    func timeOutRequest(node: inout Node) -> Bool {
+    func timeOutRequest(node: Node) -> Bool {
         guard http != nil, admissionDeadline == nil else { return false }
-        http!.timeOut(node: &node, output: &connection.output)
+        http!.timeOut(node: node, output: &connection.output)
         (isClosing, partialInput) = (true, nil)
         return true
     }
 
     /// Releases what the protocol handler holds in the node, because the connection is closed.
-    func release(node: inout Node) {
+    func release(node: Node) {
         resp?.discardReplies()
-        http?.close(node: &node)
+        http?.close(node: node)
     }
 
     /// Whether the response to an HTTP request is not complete or not sent. An interrupted stream
@@ -383,5 +381,5 @@ extension ServerSession {
     }
 
     /// Moves queued messages to the output buffer. Returns whether there were any.
-    func refill(node: inout Node) -> Bool { resp?.refill(&connection.output, node: &node) ?? false }
+    func refill(node: Node) -> Bool { resp?.refill(&connection.output, node: node) ?? false }
 }

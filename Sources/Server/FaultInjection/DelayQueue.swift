@@ -7,7 +7,7 @@ package struct DelayQueue: Sendable {
     /// The socket or connection that a delayed message is sent on or was received from.
     package enum Destination: Hashable, Sendable {
         case outgoingDatagram(to: SocketAddress)
-        case incomingDatagram(from: Address)
+        case incomingDatagram(from: GrepvineAddress)
         /// A frame to be sent on the connection `session`; `incomingFrame` is one received on it.
         case outgoingFrame(session: UInt64)
         case incomingFrame(session: UInt64)

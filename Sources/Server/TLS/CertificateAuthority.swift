@@ -33,7 +33,8 @@ package struct CertificateAuthority: Sendable {
         defer { EVP_PKEY_free(key) }
         // Distinct names let a trust store hold two authorities while one replaces the other.
         root = try Self.sign(
-            "Grepvine CA \(SecretKey.random().id)", key: key, lifetime: lifetime, issuer: nil,
+            "Grepvine CA \(GrepvineSecretKey.random().id)", key: key, lifetime: lifetime,
+            issuer: nil,
             issuerKey: key,
             extensions: [
                 ("basicConstraints", "critical,CA:TRUE,pathlen:0"),

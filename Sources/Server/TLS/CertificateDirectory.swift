@@ -32,7 +32,7 @@ package struct CertificateDirectory: Sendable {
             files += Self.files(stem, try authority.issue(name, hosts: hosts, lifetime: lifetime))
         }
         var gossipKey: [UInt8] = []
-        Base64.append(SecretKey.random().bytes, to: &gossipKey)
+        Base64.append(GrepvineSecretKey.random().bytes, to: &gossipKey)
         let text = String(decoding: gossipKey, as: UTF8.self) + "\n"
         files.append(File(name: "gossip.key", text: text, isSecret: true))
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw Self.failure(path) }

@@ -15,11 +15,13 @@ struct NodeCertificates: Sendable {
     /// The identity, size and change time of the files when `context` was read.
     private var stamp: [Int]
 
-    init(_ files: TLSConfiguration, _ configuration: ServerConfiguration) throws(TLSError) {
+    init(_ files: GrepvineTLSConfiguration, _ configuration: GrepvineServerConfiguration)
+        throws(TLSError)
+    {
         mode = configuration.tlsMode ?? .require
         nodeName = configuration.tlsNodeName
         let advertised = configuration.advertisedHost ?? configuration.listenHost
-        host = Address(host: advertised, port: 0).isLoopback ? nil : advertised
+        host = GrepvineAddress(host: advertised, port: 0).isLoopback ? nil : advertised
         stamp = Self.stamp(of: files)
         (context, expiry) = try Self.load(files, nodeName: nodeName, host: host)
     }
@@ -48,7 +50,7 @@ struct NodeCertificates: Sendable {
     }
 
     private static func load(
-        _ files: TLSConfiguration, nodeName: String, host: String?
+        _ files: GrepvineTLSConfiguration, nodeName: String, host: String?
     ) throws(TLSError) -> (TLSContext, expiry: Int64) {
         let context = try TLSContext(files)
         let expiry = try context.verifyAsNode(named: nodeName)
@@ -61,7 +63,7 @@ struct NodeCertificates: Sendable {
         return (context, expiry)
     }
 
-    private static func stamp(of files: TLSConfiguration) -> [Int] {
+    private static func stamp(of files: GrepvineTLSConfiguration) -> [Int] {
         [files.caFile, files.certificateFile, files.keyFile].flatMap { path -> [Int] in
             var status = stat()
             guard let path, stat(path, &status) == 0 else { return [-1] }

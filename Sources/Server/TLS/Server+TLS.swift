@@ -5,7 +5,7 @@ import GrepvineReplication
 import GrepvineTransport
 
 /// TLS on accepted connections, and the reloading of certificates (docs/design/front-ends.md).
-extension Server {
+extension GrepvineServer {
     /// How long a client may take for the TLS handshake, unless the client timeout is shorter.
     private static let tlsHandshakeTimeout = Duration.seconds(10)
 
@@ -58,7 +58,7 @@ extension Server {
                 status: 400, contentType: "text/plain", text: "\(message); use https://\n",
                 keepsAlive: false)
         case .rpc:
-            let failure = Failure(.unauthenticated, "\(message); use --tls-dir or --tls-ca")
+            let failure = GrepvineFailure(.unauthenticated, "\(message); use --tls-dir or --tls-ca")
             session.connection.output.appendFrame(
                 FrameHeader(kind: FrameKind.rejected.rawValue, requestID: 0),
                 body: HandshakeRejection(failure).encoded())

@@ -3,7 +3,7 @@ import GrepvineReplication
 import GrepvineTransport
 
 /// The checks of the security settings, which run before any port is opened.
-extension ServerConfiguration {
+extension GrepvineServerConfiguration {
     var requiresTLS: Bool { tls != nil && (tlsMode ?? .require) == .require }
     var authenticatesClients: Bool { requiresAuthentication ?? requiresTLS }
     private var useDirectory: String { term("pass --tls-dir DIR", "set tlsDirectory") }
@@ -13,14 +13,14 @@ extension ServerConfiguration {
     /// - Throws: An error if a file is unusable, or if the node would be open to the network.
     func loadCertificates() throws -> NodeCertificates? {
         if let tlsMode, tls == nil {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest,
                 "\(term("--tls", "tlsMode")) \(tlsMode.rawValue) needs certificates; create them"
                     + " with `grepvine certs create DIR --hosts HOST,...` and \(useDirectory)")
         }
         let certificates = try tls.map { try NodeCertificates($0, self) }
         if !allowsInsecure, let missing = try missingProtection() {
-            throw Failure(
+            throw GrepvineFailure(
                 .badRequest,
                 "refusing to listen on \(listenHost) without \(missing). Create certificates and"
                     + " a gossip key with `grepvine certs create DIR --hosts HOST,...` and"
@@ -32,7 +32,7 @@ extension ServerConfiguration {
 
     /// Names the protections that are off although the node listens beyond loopback; nil if none.
     func missingProtection() throws -> String? {
-        let addresses = try Resolver.resolve(Address(host: listenHost, port: port))
+        let addresses = try Resolver.resolve(GrepvineAddress(host: listenHost, port: port))
         guard addresses.contains(where: { !$0.address.isLoopback }) else { return nil }
         var missing: [String] = []
         if !requiresTLS {

@@ -15,11 +15,11 @@ struct SeedConnectivityCheck {
     private static let timeout = Duration.seconds(2)
     private static let notGrepvine = "accepts connections but is not a grepvine node"
 
-    func findings(_ seeds: [Address]) -> [SeedDiagnosis] {
+    func findings(_ seeds: [GrepvineAddress]) -> [SeedDiagnosis] {
         seeds.prefix(Self.maxSeeds).map { SeedDiagnosis(seed: $0, text: diagnose($0)) }
     }
 
-    private func diagnose(_ seed: Address) -> String {
+    private func diagnose(_ seed: GrepvineAddress) -> String {
         do throws(SocketError) {
             guard let address = try Resolver.resolve(seed).first else {
                 return "host name cannot be resolved"

@@ -29,7 +29,8 @@ final class TransactionThread: Sendable {
 
     /// - Parameter read: Returns the node's copy of a key, and runs inside the gate.
     func start(
-        _ task: TransactionTask, gate: NodeGate, read: @escaping @Sendable (Key) -> StoredValue?
+        _ task: TransactionTask, gate: NodeGate,
+        read: @escaping @Sendable (GrepvineKey) -> StoredValue?
     ) {
         isCancelled.store(false, ordering: .relaxed)
         skippedTime.store(0, ordering: .relaxed)
@@ -78,7 +79,7 @@ final class TransactionThread: Sendable {
     }
 }
 
-extension Server {
+extension GrepvineServer {
     func execute(_ task: TransactionTask) {
         transactionThread.start(task, gate: gate) { [unowned self] key in
             let value = node.localValue(of: key)

@@ -5,7 +5,7 @@ package import GrepvineTransport
 /// The outcome of `Node.logIn`.
 package enum LoginResult: Hashable, Sendable {
     case accepted
-    case refused(Failure)
+    case refused(GrepvineFailure)
     /// A response to the request follows. Unless it is a failure, the front end then calls
     /// `Node.completeLogin`.
     case pending
@@ -21,7 +21,7 @@ package struct AccessControl {
     /// The account of each connection that counts towards a limit, and their number by account.
     private var sessions: [UInt64: String] = [:]
     private var connectionCounts: [String: Int] = [:]
-    private var nextExpiry: WallTime?
+    private var nextExpiry: GrepvineTime?
 
     package init() {}
 
@@ -34,18 +34,17 @@ package struct AccessControl {
     package var users: [Account] { table.sorted.filter { !$0.isToken } }
 
     /// Loads the accounts of a topology that was just adopted.
-    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: inout NodeContext)
-    {
+    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: NodeContext) {
         guard new.settings.accounts != old?.settings.accounts ?? [:] else { return }
         table.load(new.settings.accounts, now: context.now.instant)
         logins.forgetPasswords(notIn: table)
-        announceChange(&context)
+        announceChange(context)
     }
 
     /// Periodic work: expires tokens and answers the logins that were delayed.
-    package mutating func tick(_ context: inout NodeContext) {
-        if let nextExpiry, nextExpiry <= context.now.wall { announceChange(&context) }
-        logins.release(table, &log, &context)
+    package mutating func tick(_ context: NodeContext) {
+        if let nextExpiry, nextExpiry <= context.now.wall { announceChange(context) }
+        logins.release(table, &log, context)
     }
 
     package mutating func sessionClosed(_ session: UInt64) {
@@ -54,22 +53,22 @@ package struct AccessControl {
     }
 
     /// Continues the login whose task has finished, or returns the change that it has completed.
-    package mutating func handle(_ result: CredentialTask.Result, _ context: inout NodeContext)
+    package mutating func handle(_ result: CredentialTask.Result, _ context: NodeContext)
         -> AccountChangeQueue.Pending?
     {
         if let change = changes.complete(with: result) { return change }
         logins.finish(result, table, now: context.now.instant)
-        tick(&context)
+        tick(context)
         return nil
     }
 
-    private mutating func announceChange(_ context: inout NodeContext) {
+    private mutating func announceChange(_ context: NodeContext) {
         nextExpiry = table.nextExpiry(after: context.now.wall)
-        context.effects.append(.accessChanged)
+        context.perform(.accessChanged)
     }
 
     /// The `default` user, if connections have its rights without logging in.
-    package func anonymousEntry(_ context: borrowing NodeContext) -> AccountTable.Entry? {
+    package func anonymousEntry(_ context: NodeContext) -> AccountTable.Entry? {
         guard !context.configuration.requiresAuthentication,
             let entry = table.active(Account.defaultName, at: context.now.wall),
             entry.account.acceptsAnyPassword
@@ -81,14 +80,14 @@ package struct AccessControl {
     private mutating func admit(
         _ caller: inout Caller, as entry: AccountTable.Entry, by proof: Caller.Proof
     )
-        -> Failure?
+        -> GrepvineFailure?
     {
         let name = entry.account.name
         if sessions[caller.session] != name {
             if let limit = entry.account.limits.connections,
                 connectionCounts[name, default: 0] >= limit
             {
-                return Failure(
+                return GrepvineFailure(
                     .rateLimited,
                     "user \(name) has reached its limit of \(limit) connections to this node")
             }
@@ -113,7 +112,7 @@ extension AccessControl {
     /// Returns the caller of a new connection. It is authenticated if its certificate names a
     /// user, or if the node serves anonymous clients.
     package mutating func openCaller(
-        _ origin: ConnectionOrigin, session: UInt64, _ context: inout NodeContext
+        _ origin: ConnectionOrigin, session: UInt64, _ context: NodeContext
     ) -> Caller {
         var caller = Caller(origin: origin, session: session)
         release(session)
@@ -125,7 +124,7 @@ extension AccessControl {
             guard let entry = table.active(name, at: context.now.wall), entry.encoded != nil,
                 !entry.account.isToken
             else { break }
-            _ = admit(&caller, as: entry, &context)
+            _ = admit(&caller, as: entry, context)
             return caller
         case nil: break
         }
@@ -138,7 +137,7 @@ extension AccessControl {
     /// Checks a password or token. A caller keeps its identity if the login fails.
     package mutating func logIn(
         _ caller: inout Caller, _ credentials: Credentials, _ id: RequestID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     )
         -> LoginResult
     {
@@ -153,13 +152,13 @@ extension AccessControl {
         if name == Account.defaultName, let token = credentials.tokenID {
             entry = table.active(Account.tokenPrefix + token, at: context.now.wall)
             if let entry, entry.account.secretDigest == digest {
-                return accept(&caller, as: entry, &context)
+                return accept(&caller, as: entry, context)
             }
             (name, entry) = ("", nil)
         } else if let entry, entry.account.acceptsAnyPassword,
             !context.configuration.requiresAuthentication
         {
-            guard context.topology == nil else { return accept(&caller, as: entry, &context) }
+            guard context.topology == nil else { return accept(&caller, as: entry, context) }
             // The cluster may turn out to have a password, which then ends this login.
             return admit(&caller, as: entry, by: .anonymous(isProvisional: true))
                 .map(LoginResult.refused) ?? .accepted
@@ -169,28 +168,28 @@ extension AccessControl {
             host: caller.origin.host, user: String(decoding: name.utf8.prefix(256), as: UTF8.self))
         let result = logins.begin(
             source, digest: digest, for: entry?.account, address: caller.origin.address, id,
-            &context)
+            context)
         guard result == .accepted, let entry else { return result }
-        return accept(&caller, as: entry, &context)
+        return accept(&caller, as: entry, context)
     }
 
     /// Completes a pending login that was answered with success. Returns a failure if the user has
     /// too many connections, or was removed meanwhile.
-    package mutating func completeLogin(_ caller: inout Caller, _ context: inout NodeContext)
-        -> Failure?
+    package mutating func completeLogin(_ caller: inout Caller, _ context: NodeContext)
+        -> GrepvineFailure?
     {
         guard let login = logins.accepted.removeValue(forKey: caller.session),
             let entry = table.active(login.name, at: context.now.wall),
             entry.account.generation == login.generation
         else { return LoginQueue.wrongCredentials }
-        guard case .refused(let failure) = accept(&caller, as: entry, &context) else { return nil }
+        guard case .refused(let failure) = accept(&caller, as: entry, context) else { return nil }
         return failure
     }
 
     /// Returns the failure for a caller that `authorize` has refused.
     package func failure(
-        for denial: AccessDenial, of caller: Caller, _ context: borrowing NodeContext
-    ) -> Failure {
+        for denial: AccessDenial, of caller: Caller, _ context: NodeContext
+    ) -> GrepvineFailure {
         let awaitsUser =
             context.topology == nil && !caller.isAuthenticated && caller.origin.certificate != nil
         return awaitsUser ? Self.usersUnknown : denial.failure(user: caller.name)
@@ -198,7 +197,7 @@ extension AccessControl {
 
     /// A node without a topology cannot tell valid credentials from wrong ones. Clients retry after
     /// this failure, whereas they give up on credentials that are called wrong.
-    private static let usersUnknown = Failure(
+    private static let usersUnknown = GrepvineFailure(
         .notReady, "this node has not joined a cluster yet, so it cannot check credentials")
 
     /// Decides whether the caller may perform the operation, and records a refusal. Every front end
@@ -211,12 +210,12 @@ extension AccessControl {
     @inline(__always)
     package mutating func authorize(
         _ caller: inout Caller, _ operation: @autoclosure () -> Operation,
-        in scene: String, isRepeated: Bool, _ context: inout NodeContext
+        in scene: String, isRepeated: Bool, _ context: NodeContext
     ) -> AccessDenial? {
         if caller.isUnrestricted { return nil }
         guard caller.isAuthenticated else { return .unauthenticated }
         if let denial = caller.permissions.denial(of: operation()) {
-            record(denial, of: caller, in: scene, &context)
+            record(denial, of: caller, in: scene, context)
             return denial
         }
         guard !isRepeated, let budget = caller.budget, !budget.take(now: context.now.instant) else {
@@ -228,7 +227,7 @@ extension AccessControl {
 
     /// Counts a refusal and adds it to ACL LOG.
     package mutating func record(
-        _ denial: AccessDenial, of caller: Caller, in scene: String, _ context: inout NodeContext
+        _ denial: AccessDenial, of caller: Caller, in scene: String, _ context: NodeContext
     ) {
         let entry: (reason: String, object: [UInt8])
         switch denial {
@@ -246,7 +245,7 @@ extension AccessControl {
 
     /// Gives the caller the current rights of its account. Returns false if that was removed,
     /// disabled or has expired; the front end then closes the connection (rule U2).
-    package mutating func revalidate(_ caller: inout Caller, _ context: inout NodeContext) -> Bool {
+    package mutating func revalidate(_ caller: inout Caller, _ context: NodeContext) -> Bool {
         var entry = table.active(caller.name, at: context.now.wall)
         switch caller.proof {
         case .none, .builtIn: return true
@@ -266,18 +265,18 @@ extension AccessControl {
     }
 
     private mutating func accept(
-        _ caller: inout Caller, as entry: AccountTable.Entry, _ context: inout NodeContext
+        _ caller: inout Caller, as entry: AccountTable.Entry, _ context: NodeContext
     )
         -> LoginResult
     {
-        if let failure = admit(&caller, as: entry, &context) { return .refused(failure) }
+        if let failure = admit(&caller, as: entry, context) { return .refused(failure) }
         context.metrics.access.logins += 1
         return .accepted
     }
 
     private mutating func admit(
-        _ caller: inout Caller, as entry: AccountTable.Entry, _ context: inout NodeContext
-    ) -> Failure? {
+        _ caller: inout Caller, as entry: AccountTable.Entry, _ context: NodeContext
+    ) -> GrepvineFailure? {
         let proof = Caller.Proof.account(generation: entry.account.generation)
         let failure = admit(&caller, as: entry, by: proof)
         if failure != nil { context.metrics.access.limitedRequests += 1 }
@@ -287,7 +286,7 @@ extension AccessControl {
 
 extension NodeContext {
     /// Logs an administrative action with its user. `action` must hold no secret.
-    package mutating func audit(_ action: String, by caller: Caller) {
+    package func audit(_ action: String, by caller: Caller) {
         log(
             .info, "audit",
             [
@@ -303,8 +302,8 @@ extension AccessControl {
     /// has no secret to hash.
     package mutating func begin(
         _ request: AccessRequest, by caller: Caller, _ id: RequestID, isCommand: (String) -> Bool,
-        _ context: inout NodeContext
-    ) throws(Failure) -> AccountChangeQueue.Pending? {
+        _ context: NodeContext
+    ) throws(GrepvineFailure) -> AccountChangeQueue.Pending? {
         let author = AccountChange.Author(
             name: caller.name, encoded: table.entries[caller.name]?.encoded)
         var pending = AccountChangeQueue.Pending(
@@ -332,7 +331,7 @@ extension AccessControl {
         case .deleteUsers(let names):
             for name in names { try Self.validate(userName: name) }
             guard !names.contains(Account.defaultName) else {
-                throw Failure(.badRequest, "The 'default' user cannot be removed")
+                throw GrepvineFailure(.badRequest, "The 'default' user cannot be removed")
             }
             let known = Set(names).filter { table.entries[$0] != nil }.sorted()
             (pending.change.action, pending.report.changedCount) = (.delete(names), known.count)
@@ -354,11 +353,11 @@ extension AccessControl {
         try changes.append(pending)
         context.audit(action, by: caller)
         if case .delete = pending.change.action { return pending }
-        context.effects.append(.credentials(CredentialTask(id: pending.id, inputs: inputs)))
+        context.perform(.credentials(CredentialTask(id: pending.id, inputs: inputs)))
         return nil
     }
 
-    private func accountList(_ context: borrowing NodeContext) -> AccessReport {
+    private func accountList(_ context: NodeContext) -> AccessReport {
         var report = AccessReport()
         // Where authentication is required, nobody can log in as the unchanged default user.
         let hidesDefault =
@@ -370,7 +369,7 @@ extension AccessControl {
         return report
     }
 
-    private static func validate(userName name: String) throws(Failure) {
+    private static func validate(userName name: String) throws(GrepvineFailure) {
         guard (1...128).contains(name.utf8.count), name.utf8.allSatisfy({ (33..<127).contains($0) })
         else {
             throw ClusterView.refusal("a user name has 1 to 128 ASCII characters, without spaces")
@@ -387,7 +386,7 @@ extension AccessControl {
     private func drafts(
         of rules: [String], for name: String, inputs: inout [CredentialTask.Input],
         isCommand: (String) -> Bool
-    ) throws(Failure) -> [AccountChangeQueue.Draft] {
+    ) throws(GrepvineFailure) -> [AccountChangeQueue.Draft] {
         try Self.checkSize(of: rules)
         var user = self.user(named: name) ?? Account(name: name)
         let stored = user.passwords
@@ -395,7 +394,9 @@ extension AccessControl {
         var added: [[UInt8]: Int] = [:]
         for rule in Account.joiningSelectors(rules) {
             guard let sign = rule.utf8.first, "<>#!".utf8.contains(sign) else {
-                do { try user.apply(rule, isCommand: isCommand) } catch { throw Failure(error) }
+                do { try user.apply(rule, isCommand: isCommand) } catch {
+                    throw GrepvineFailure(error)
+                }
                 drafts.append(.ready(.rule(rule)))
                 continue
             }
@@ -405,7 +406,7 @@ extension AccessControl {
                 ? SHA256.digest(of: text)
                 : [UInt8](hexadecimal: String(decoding: text, as: UTF8.self))
             guard let digest, digest.count == 32 else {
-                throw Failure(RuleError(rule, "A password hash has 64 hexadecimal digits"))
+                throw GrepvineFailure(RuleError(rule, "A password hash has 64 hexadecimal digits"))
             }
             if let listed = stored.first(where: { $0.hash == digest }) {
                 drafts.append(
@@ -425,9 +426,9 @@ extension AccessControl {
     }
 
     private func draftToken(
-        _ rules: [String], _ lifetime: Duration?, _ comment: String, at time: WallTime,
+        _ rules: [String], _ lifetime: Duration?, _ comment: String, at time: GrepvineTime,
         isCommand: (String) -> Bool
-    ) throws(Failure) -> Account {
+    ) throws(GrepvineFailure) -> Account {
         try Self.checkSize(of: rules)
         guard lifetime.map({ $0 > .zero }) ?? true else {
             throw ClusterView.refusal("the lifetime of a token must be positive")
@@ -437,13 +438,15 @@ extension AccessControl {
         }
         var token = Account(name: Account.tokenPrefix)
         for rule in Account.joiningSelectors(rules) {
-            do { try token.apply(rule, isCommand: isCommand) } catch { throw Failure(error) }
+            do { try token.apply(rule, isCommand: isCommand) } catch {
+                throw GrepvineFailure(error)
+            }
         }
         (token.expiry, token.comment) = (lifetime.map { time + $0 }, comment)
         return token
     }
 
-    private static func checkSize(of rules: [String]) throws(Failure) {
+    private static func checkSize(of rules: [String]) throws(GrepvineFailure) {
         guard rules.reduce(0, { $0 + $1.utf8.count + 1 }) > AccountChange.maxAccountSize else {
             return
         }

@@ -13,8 +13,8 @@ package struct AccessLog {
         package let user: String
         package var address: String
         package var count = 1
-        package let created: WallTime
-        package var updated: WallTime
+        package let created: GrepvineTime
+        package var updated: GrepvineTime
     }
 
     /// The entries, newest first.
@@ -27,7 +27,7 @@ package struct AccessLog {
 
     mutating func record(
         _ reason: String, _ object: [UInt8], context: String, user: String, address: String,
-        at time: WallTime
+        at time: GrepvineTime
     ) {
         let object = Array(object.prefix(256))
         let index = entries.prefix(10).firstIndex {

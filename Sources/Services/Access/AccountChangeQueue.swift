@@ -59,7 +59,7 @@ package struct AccountChangeQueue {
     private static let capacity = 16
     private static let confirmationTimeout = Duration.seconds(2)
 
-    mutating func append(_ pending: Pending) throws(Failure) {
+    mutating func append(_ pending: Pending) throws(GrepvineFailure) {
         guard queue.count < Self.capacity else {
             throw ClusterView.refusal("too many changes of users are pending", .overloaded)
         }
@@ -76,7 +76,7 @@ package struct AccountChangeQueue {
     /// Starts to wait for confirmations once the council has decided on a change.
     package mutating func handleDecision(
         on id: UInt64, _ response: Response, reports: [NodeID: RebalanceReport],
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard let index = queue.firstIndex(where: { $0.id == id }) else { return }
         guard case .topology(let decided) = response else {
@@ -85,12 +85,12 @@ package struct AccountChangeQueue {
         queue[index].confirmation = (
             decided.epoch, context.now.instant + Self.confirmationTimeout
         )
-        confirm(by: reports, &context)
+        confirm(by: reports, context)
     }
 
     /// Answers the changes that every reachable member has applied, or whose time is up.
     package mutating func confirm(
-        by reports: [NodeID: RebalanceReport], _ context: inout NodeContext
+        by reports: [NodeID: RebalanceReport], _ context: NodeContext
     ) {
         for pending in queue {
             guard let (epoch, deadline) = pending.confirmation else { continue }

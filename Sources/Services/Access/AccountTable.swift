@@ -39,7 +39,7 @@ package struct AccountTable {
     }
 
     /// Returns the entry of an account that is enabled and has not expired.
-    func active(_ name: String, at time: WallTime) -> Entry? {
+    func active(_ name: String, at time: GrepvineTime) -> Entry? {
         guard let entry = entries[name], entry.account.isEnabled,
             entry.account.expiry.map({ time < $0 }) ?? true
         else { return nil }
@@ -47,7 +47,7 @@ package struct AccountTable {
     }
 
     /// Returns the first expiry of a token after `time`.
-    func nextExpiry(after time: WallTime) -> WallTime? {
+    func nextExpiry(after time: GrepvineTime) -> GrepvineTime? {
         entries.values.compactMap(\.account.expiry).filter { time < $0 }.min()
     }
 

@@ -41,14 +41,14 @@ struct LoginQueue {
     private static let maxDelay = Duration.milliseconds(1500)
     private static let penaltyLifetime = Duration.seconds(60)
 
-    static let wrongCredentials = Failure(
+    static let wrongCredentials = GrepvineFailure(
         .unauthenticated, "the user name, password or token is wrong, expired or revoked")
 
     /// Checks a password for an account, which is nil if it is unknown or the secret is an invalid
     /// token.
     mutating func begin(
         _ source: Source, digest: [UInt8], for account: Account?, address: String,
-        _ request: RequestID, _ context: inout NodeContext
+        _ request: RequestID, _ context: NodeContext
     ) -> LoginResult {
         if let index = attempts.firstIndex(where: { $0.source == source && $0.digest == digest }) {
             attempts[index].waiters.append(request)
@@ -58,7 +58,8 @@ struct LoginQueue {
             attempts.count(where: { $0.source.host == source.host }) < Self.maxAttemptsPerHost
         else {
             context.metrics.access.failedLogins += 1
-            return .refused(Failure(.rateLimited, "too many logins are in progress; retry later"))
+            return .refused(
+                GrepvineFailure(.rateLimited, "too many logins are in progress; retry later"))
         }
         var attempt = Attempt(source: source, digest: digest, address: address, waiters: [request])
         if let match = account?.passwords.first(where: { verified[$0] == digest }) {
@@ -75,7 +76,7 @@ struct LoginQueue {
                 id: context.nextID(),
                 inputs: (salts.isEmpty ? [nil] : salts).map { .init(digest: digest, salt: $0) })
             attempt.task = task.id
-            context.effects.append(.credentials(task))
+            context.perform(.credentials(task))
         }
         attempts.append(attempt)
         return .pending
@@ -95,7 +96,7 @@ struct LoginQueue {
 
     /// Answers the attempts whose delay has passed.
     mutating func release(
-        _ table: AccountTable, _ log: inout AccessLog, _ context: inout NodeContext
+        _ table: AccountTable, _ log: inout AccessLog, _ context: NodeContext
     ) {
         let now = context.now
         if !penalties.isEmpty {
@@ -105,7 +106,7 @@ struct LoginQueue {
         for attempt in attempts where isDue(attempt) {
             let account = table.active(attempt.source.user, at: now.wall)?.account
             guard let account, let match = attempt.match, account.passwords.contains(match) else {
-                refuse(attempt, table, &log, &context)
+                refuse(attempt, table, &log, context)
                 continue
             }
             for request in attempt.waiters {
@@ -138,7 +139,7 @@ struct LoginQueue {
 
     private func refuse(
         _ attempt: Attempt, _ table: AccountTable, _ log: inout AccessLog,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         // An unknown name may be a password that was typed into the wrong field.
         let name = attempt.source.user

@@ -4,22 +4,22 @@ package import GrepvineReplication
 /// The write of one document of a batch. It shares the batch's bytes instead of copying them.
 package struct DocumentWrite {
     package let id: RequestID
-    package let level: Consistency?
+    package let level: GrepvineConsistency?
     package let key: [UInt8]
     /// The bytes that contain the value.
     var bytes: [UInt8]
     /// The position of a scanned document in `bytes`; nil if they are the whole value.
     var range: Range<Int>?
-    package var contentType = ContentType.json
-    package var expiry: WallTime?
+    package var contentType = GrepvineContentType.json
+    package var expiry: GrepvineTime?
 
     var valueRange: Range<Int> { range ?? bytes.indices }
 
     /// The request for the general path.
     package var request: Request {
         .set(
-            Key(key), value: Array(bytes[valueRange]), contentType,
-            expiry.map(Expiration.at) ?? .never, level)
+            GrepvineKey(key), value: Array(bytes[valueRange]), contentType,
+            expiry.map(GrepvineExpiration.at) ?? .never, level)
     }
 
     @inline(__always)

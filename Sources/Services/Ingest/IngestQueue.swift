@@ -39,7 +39,7 @@ package struct IngestQueue {
     /// Returns a stem for generated keys that no node has used before. Stems sort by time.
     ///
     /// - Parameter tag: Eight bytes that take the place of the node's identity.
-    package mutating func nextKeyStem(tag: [UInt8]?, _ context: borrowing NodeContext) -> [UInt8] {
+    package mutating func nextKeyStem(tag: [UInt8]?, _ context: NodeContext) -> [UInt8] {
         func bytes(of word: UInt64) -> [UInt8] { withUnsafeBytes(of: word.bigEndian) { Array($0) } }
         let now = UInt64(max(0, context.now.wall.milliseconds)) << 16
         lastStemTime = max(lastStemTime + 1, now | UInt64(context.now.wallFraction))
@@ -48,7 +48,7 @@ package struct IngestQueue {
     }
 
     /// Counts an HTTP request towards `--ingest-rate`. Returns a failure if it exceeds the rate.
-    package mutating func admitRequest(_ context: inout NodeContext) -> Failure? {
+    package mutating func admitRequest(_ context: NodeContext) -> GrepvineFailure? {
         let rate = context.configuration.ingest.rate
         guard rate > 0 else { return nil }
         let budget = self.budget ?? RequestBudget(rate: rate, now: context.now.instant)
@@ -56,7 +56,7 @@ package struct IngestQueue {
         guard !budget.take(now: context.now.instant) else { return nil }
         context.metrics.ingest.limitedRequests += 1
         let cause = "this node is limited to \(rate) ingest requests per second (ingest-rate)"
-        return Failure(.rateLimited, cause: cause, outcome: .notApplied)
+        return GrepvineFailure(.rateLimited, cause: cause, outcome: .notApplied)
     }
 
     /// Returns whether space is so short that a request with generated keys must be read to its end
@@ -70,9 +70,9 @@ package struct IngestQueue {
     ///   - isStream: Whether the body may never end. It is held only after a recent refusal.
     /// - Throws: A failure if the documents do not fit.
     package mutating func mustHold(
-        size: Int, count: Int, reserved: Int, isStream: Bool, _ context: borrowing NodeContext,
-        _ replica: inout LocalReplica
-    ) throws(Failure) -> Bool {
+        size: Int, count: Int, reserved: Int, isStream: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) throws(GrepvineFailure) -> Bool {
         let (now, capacity) = (context.now.instant, replica.store.maxUsedBytes ?? Int.max)
         let hasRefused = lastRefusal.map { now - $0 < .seconds(300) } ?? false
         var free = replica.freeSpace.memory
@@ -98,14 +98,14 @@ package struct IngestQueue {
         replica.compress(toFit: (need + others) * replicas / topology.members.count)
         if replica.store.usedBytes < used {
             return try mustHold(
-                size: size, count: count, reserved: reserved, isStream: isStream, context, &replica)
+                size: size, count: count, reserved: reserved, isStream: isStream, context, replica)
         }
         lastRefusal = now
         // The free bytes would show a restricted user how well values compress.
         let cause =
             "the documents need \(need) bytes or more, and fewer are free; "
             + context.spaceRemedy(for: context.id)
-        throw Failure(.overloaded, cause: cause, outcome: .notApplied)
+        throw GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)
     }
 
     private static let maxHeldSize = 64 << 20
@@ -114,14 +114,14 @@ package struct IngestQueue {
 
     /// Accepts or refuses a batch. Returns whether a slice should start at once.
     package mutating func begin(
-        _ batch: IngestBatch, _ id: RequestID, deadline: Duration?, _ context: inout NodeContext
+        _ batch: IngestBatch, _ id: RequestID, deadline: Duration?, _ context: NodeContext
     ) -> Bool {
         guard context.requireClusterTime(id) else { return false }
         guard bytes < context.limits.maxPendingBytes / 2 else {
             context.metrics.ingest.failedBatches += 1
             let cause = "\(bytes) bytes of documents are waiting to be written; retry later"
             context.reply(
-                .failure(Failure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
+                .failure(GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
             return false
         }
         let timeout = min(deadline ?? Self.timeout, Self.timeout)
@@ -147,7 +147,7 @@ package struct IngestQueue {
     }
 
     /// Begins the work of one turn of the event loop.
-    package mutating func beginSlice(_ context: inout NodeContext) {
+    package mutating func beginSlice(_ context: NodeContext) {
         count(context.replies.components.take(for: .ingest))
         let now = context.now.instant
         fail(with: Self.ingestTimeout) { $0.deadline <= now }
@@ -160,7 +160,7 @@ package struct IngestQueue {
     }
 
     /// Returns the write of the batch's next document; nil if that is rejected or deferred.
-    package mutating func takeDocument(of batch: Int, _ context: borrowing NodeContext)
+    package mutating func takeDocument(of batch: Int, _ context: NodeContext)
         -> DocumentWrite?
     {
         slice.count -= 1
@@ -175,8 +175,8 @@ package struct IngestQueue {
     /// Defers a write that the fast path has declined, or stores it if this node is its only owner.
     /// Returns false if it must take the general path.
     package mutating func deferOrStore(
-        _ write: DocumentWrite, _ hash: KeyHash, of batch: Int, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ write: DocumentWrite, _ hash: KeyHash, of batch: Int, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         write.withUnsafeBytes { key, value in
             let queue = PerKeySequencer.queueID(of: write.id.session, key.bytes)
@@ -188,7 +188,7 @@ package struct IngestQueue {
             guard !write.contentType.isCollection,
                 case .written = replica.writeLocally(
                     key, hash.partition, hash, value: value, contentType: write.contentType,
-                    expiry: write.expiry, level: write.level, &context)
+                    expiry: write.expiry, level: write.level, context)
             else { return false }
             batches[batch].result.stored += 1
             return true
@@ -203,9 +203,9 @@ package struct IngestQueue {
     }
 
     /// Replies to the batches that are finished.
-    package mutating func endSlice(_ context: inout NodeContext) {
+    package mutating func endSlice(_ context: NodeContext) {
         count(context.replies.components.take(for: .ingest))
-        for run in takeFinished() { finish(run, &context) }
+        for run in takeFinished() { finish(run, context) }
     }
 
     /// Counts the replies to writes.
@@ -229,7 +229,9 @@ package struct IngestQueue {
     }
 
     /// Starts no further documents of the batches that meet a condition.
-    private mutating func fail(with failure: Failure, where condition: (RunningIngest) -> Bool) {
+    private mutating func fail(
+        with failure: GrepvineFailure, where condition: (RunningIngest) -> Bool
+    ) {
         for index in batches.indices
         where batches[index].hasUnstartedDocuments && condition(batches[index]) {
             batches[index].failure = failure
@@ -250,10 +252,11 @@ package struct IngestQueue {
         fail(with: Self.ingestCancelled) { $0.request.session == session }
     }
 
-    private static let ingestTimeout = Failure(.timedOut, "timed out waiting for earlier writes")
-    private static let ingestCancelled = Failure(.cancelled, "the connection was closed")
+    private static let ingestTimeout = GrepvineFailure(
+        .timedOut, "timed out waiting for earlier writes")
+    private static let ingestCancelled = GrepvineFailure(.cancelled, "the connection was closed")
 
-    private mutating func finish(_ run: RunningIngest, _ context: inout NodeContext) {
+    private mutating func finish(_ run: RunningIngest, _ context: NodeContext) {
         context.metrics.ingest.finishBatch(startedAt: run.startedAt, now: context.now.instant)
         run.span?.set("grepvine.rejected_documents", run.result.rejected)
         run.span?.end(run.failure?.code)

@@ -19,10 +19,10 @@ package struct RunningIngest {
     var pendingWrites = 0
     var result = IngestResult()
     /// The first failure of a write. It fails the batch.
-    var failure: Failure?
+    var failure: GrepvineFailure?
     /// The last document for each key that already had a write in flight. These start after the
     /// other documents, so a batch writes a key at most twice however often the key occurs.
-    private var deferred: [Key: DocumentWrite] = [:]
+    private var deferred: [GrepvineKey: DocumentWrite] = [:]
     /// The number of documents that count as stored because a deferred one replaces them.
     private(set) var replaced = 0
     package var span: OpenSpan?
@@ -42,7 +42,7 @@ package struct RunningIngest {
     var isFinished: Bool { !hasUnstartedDocuments && pendingWrites == 0 }
 
     /// Records a failed write. The document is rejected if a repeat would fail in the same way.
-    mutating func record(_ reason: Failure, ofDocument index: Int) {
+    mutating func record(_ reason: GrepvineFailure, ofDocument index: Int) {
         pendingWrites -= 1
         guard reason.code == .tooLarge || reason.code == .badRequest else {
             failure = failure ?? reason
@@ -55,7 +55,7 @@ package struct RunningIngest {
     /// Returns the write of the next document; nil if that is rejected or deferred.
     ///
     /// - Parameter budget: Reduced by the bytes of the document and its key.
-    mutating func takeDocument(budget: inout Int, _ context: borrowing NodeContext)
+    mutating func takeDocument(budget: inout Int, _ context: NodeContext)
         -> DocumentWrite?
     {
         let entry = batch.documents.entries[next]
@@ -66,7 +66,7 @@ package struct RunningIngest {
         do throws(IngestError) {
             var write = try parse(entry)
             try check(&write, line: entry.line, context)
-            if deferred.isEmpty || deferred[Key(write.key)] == nil { return write }
+            if deferred.isEmpty || deferred[GrepvineKey(write.key)] == nil { return write }
             postpone(write)
         } catch {
             result.reject(error)
@@ -75,7 +75,7 @@ package struct RunningIngest {
     }
 
     mutating func postpone(_ write: DocumentWrite) {
-        if deferred.updateValue(write, forKey: Key(write.key)) != nil { replaced += 1 }
+        if deferred.updateValue(write, forKey: GrepvineKey(write.key)) != nil { replaced += 1 }
     }
 
     mutating func takeDeferredWrites() -> [DocumentWrite] {
@@ -108,14 +108,14 @@ package struct RunningIngest {
     }
 
     /// Checks a write against the caller's permissions, the prefix rules and the limits.
-    private func check(_ write: inout DocumentWrite, line: Int, _ context: borrowing NodeContext)
+    private func check(_ write: inout DocumentWrite, line: Int, _ context: NodeContext)
         throws(IngestError)
     {
-        if let reason = Key.validationError(write.key) {
+        if let reason = GrepvineKey.validationError(write.key) {
             throw IngestError(line: line, code: IngestError.invalidKey, reason: reason)
         }
         if let scope = batch.scope, !scope.contains(write.key) {
-            let reason = "no permission to write the key \(Key(write.key))"
+            let reason = "no permission to write the key \(GrepvineKey(write.key))"
             throw IngestError(line: line, code: IngestError.permissionDenied, reason: reason)
         }
         try applyRules(to: &write, line: line, context)
@@ -126,15 +126,15 @@ package struct RunningIngest {
 
     /// Sets the type and the expiry, and normalises the value.
     private func applyRules(
-        to write: inout DocumentWrite, line: Int, _ context: borrowing NodeContext
+        to write: inout DocumentWrite, line: Int, _ context: NodeContext
     ) throws(IngestError) {
         var rule: (ttl: Duration?, schema: DocumentSchema?) = (nil, nil)
         if !context.prefixRules.isEmpty {
             rule.ttl = context.prefixRules.ttl(for: write.key)
             rule.schema = context.prefixRules.schema(for: write.key)
         }
-        var requested: Expiration? = batch.expiration
-        if case .keep = batch.expiration { requested = write.expiry.map(Expiration.at) }
+        var requested: GrepvineExpiration? = batch.expiration
+        if case .keep = batch.expiration { requested = write.expiry.map(GrepvineExpiration.at) }
         let plan = DocumentPlan(
             type: write.contentType, expiration: requested, isValidJSON: write.range != nil,
             rule: rule)

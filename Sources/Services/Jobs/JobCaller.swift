@@ -23,7 +23,7 @@ struct JobCaller {
     func maySee(_ job: Job) -> Bool { isAdministrator || owner.isSameAccount(as: job.owner) }
 
     /// Returns the owner of a new job, with the keys that the job may reach.
-    func owner(of specification: JobSpecification) throws(Failure) -> JobOwner {
+    func owner(of specification: JobSpecification) throws(GrepvineFailure) -> JobOwner {
         if case .compact = specification, let denial = permissions.denial(of: Operation(.allJobs)) {
             throw denial.failure(user: owner.name)
         }
@@ -45,7 +45,7 @@ struct JobCaller {
 
 extension AccountTable {
     /// Returns whether the owner of a job still has all the rights with which it created the job.
-    func authorizes(_ owner: JobOwner, to action: GrepJob.Action, at time: WallTime) -> Bool {
+    func authorizes(_ owner: JobOwner, to action: GrepJob.Action, at time: GrepvineTime) -> Bool {
         guard let generation = owner.generation else { return true }
         guard let entry = active(owner.name, at: time),
             owner.name == Account.defaultName || entry.account.generation == generation

@@ -17,8 +17,8 @@ package enum JobAction {
 /// `RequestOrigin.job`. Their responses are handled at the next wake-up, so a job never runs
 /// inside another component, and clients are served between its steps.
 package struct JobCoordinator {
-    typealias Continuation = (Response, inout JobCoordinator, inout NodeContext) -> Void
-    typealias Step = (inout JobCoordinator, inout NodeContext) -> Void
+    typealias Continuation = (Response, inout JobCoordinator, NodeContext) -> Void
+    typealias Step = (inout JobCoordinator, NodeContext) -> Void
 
     enum Output {
         case action(JobAction)
@@ -41,7 +41,7 @@ package struct JobCoordinator {
     private var nextPoll = Instant.distantFuture
     var isPolling = false
     /// The version of the index in the local replica when the node last looked at it.
-    private var seenIndexVersion: Version?
+    private var seenIndexVersion: GrepvineVersion?
 
     /// The part that this node works on.
     var attempt: PartAttempt?
@@ -60,18 +60,18 @@ package struct JobCoordinator {
     static let maxPendingRequests = 4096
 
     /// Returns the failure for a client's request if the node has no room for `count` more reads.
-    package func overload(adding count: Int = 0) -> Failure? {
+    package func overload(adding count: Int = 0) -> GrepvineFailure? {
         guard continuations.count + delayed.count + count >= Self.maxPendingRequests else {
             return nil
         }
         let cause = "too many requests about jobs are pending on this node"
-        return Failure(.overloaded, cause: cause, outcome: .notApplied)
+        return GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)
     }
 
     /// Whether the cluster may have an unfinished job.
     var isActive: Bool { isPolling || nextPoll != .distantFuture }
 
-    package func nextWake(_ context: borrowing NodeContext) -> Instant {
+    package func nextWake(_ context: NodeContext) -> Instant {
         if context.replies.components.hasReplies(for: .job) { return context.now.instant }
         let next = min(nextPoll, delayed.first?.due ?? .distantFuture)
         return min(next, attempt?.nextStep ?? .distantFuture)
@@ -93,11 +93,11 @@ package struct JobCoordinator {
     private mutating func afterIssuing(_ step: @escaping Step) { outbox.append(.step(step)) }
 
     /// Returns the next action. The node has performed the previous one.
-    package mutating func takeAction(_ context: inout NodeContext) -> JobAction? {
+    package mutating func takeAction(_ context: NodeContext) -> JobAction? {
         while let output = outbox.popFirst() {
             switch output {
             case .action(let action): return action
-            case .step(let step): step(&self, &context)
+            case .step(let step): step(&self, context)
             }
         }
         outbox = []
@@ -105,17 +105,17 @@ package struct JobCoordinator {
     }
 
     package mutating func receive(
-        _ response: Response, to number: UInt64, _ context: inout NodeContext
+        _ response: Response, to number: UInt64, _ context: NodeContext
     ) {
         guard let continuation = continuations.removeValue(forKey: number) else { return }
-        continuation(response, &self, &context)
+        continuation(response, &self, context)
     }
 
     /// Resumes the earliest delayed work. Returns false if none is due.
-    package mutating func resumeDelayed(_ context: inout NodeContext) -> Bool {
+    package mutating func resumeDelayed(_ context: NodeContext) -> Bool {
         guard let first = delayed.first, first.due <= context.now.instant else { return false }
         delayed.removeFirst()
-        first.resume(&self, &context)
+        first.resume(&self, context)
         return true
     }
 }
@@ -124,31 +124,31 @@ package struct JobCoordinator {
 extension JobCoordinator {
     /// Starts a request on a node that has a topology. The response is `.job` or a failure.
     package mutating func submit(
-        _ request: JobRequest, by caller: Caller, _ id: RequestID, _ context: inout NodeContext
+        _ request: JobRequest, by caller: Caller, _ id: RequestID, _ context: NodeContext
     ) {
         let reply: Completion<JobReport> = { result, jobs, context in
             switch result {
-            case .success(let report): jobs.send(report, to: id, &context)
+            case .success(let report): jobs.send(report, to: id, context)
             case .failure(let failure): context.reply(.failure(failure), to: id)
             }
         }
-        do throws(Failure) {
-            try start(request, by: caller, id, &context, then: reply)
+        do throws(GrepvineFailure) {
+            try start(request, by: caller, id, context, then: reply)
         } catch {
-            reply(.failure(error), &self, &context)
+            reply(.failure(error), &self, context)
         }
     }
 
     /// Replies with the queries of the running jobs from `start` on, loaded one at a time.
     /// Long patterns are cut, so that a listing fits into a frame.
     private mutating func send(
-        _ report: JobReport, from start: Int = 0, to id: RequestID, _ context: inout NodeContext
+        _ report: JobReport, from start: Int = 0, to id: RequestID, _ context: NodeContext
     ) {
         let next = report.jobs[start...].firstIndex {
             !$0.isFinished && $0.specification.isRedacted
         }
         guard let next else { return context.reply(.job(report), to: id) }
-        loadQuery(of: report.jobs[next], &context) { result, jobs, context in
+        loadQuery(of: report.jobs[next], context) { result, jobs, context in
             if case .failure(let failure) = result {
                 return context.reply(.failure(failure), to: id)
             }
@@ -158,15 +158,15 @@ extension JobCoordinator {
                     decoding: work.query.pattern.utf8.prefix(4096), as: UTF8.self)
                 report.jobs[next].specification = .grep(work)
             }
-            jobs.send(report, from: next + 1, to: id, &context)
+            jobs.send(report, from: next + 1, to: id, context)
         }
     }
 
     private mutating func start(
         _ request: JobRequest, by caller: Caller, _ requestID: RequestID,
-        _ context: inout NodeContext,
+        _ context: NodeContext,
         then reply: @escaping Completion<JobReport>
-    ) throws(Failure) {
+    ) throws(GrepvineFailure) {
         let sender = JobCaller(caller, epoch: context.epoch)
         switch request {
         case .create(var specification, let given, let restarts):
@@ -178,16 +178,16 @@ extension JobCoordinator {
             let owner = try sender.owner(of: specification)
             guard context.requireClusterTime(requestID) else { return }
             context.audit("create \(specification.kind) job \(id)", by: caller)
-            try fixCutoff(of: specification, &context) { specification, jobs, context in
+            try fixCutoff(of: specification, context) { specification, jobs, context in
                 let job = Job(id: id, specification, owner: owner, now: context.now.wall)
-                jobs.create(job, restarts: restarts, by: sender, &context, then: reply)
+                jobs.create(job, restarts: restarts, by: sender, context, then: reply)
             }
-        case .list: listJobs(for: sender, &context, then: reply)
-        case .show(let id): changeJob(id, for: sender, &context, { _, _ in nil }, then: reply)
+        case .list: listJobs(for: sender, context, then: reply)
+        case .show(let id): changeJob(id, for: sender, context, { _, _ in nil }, then: reply)
         case .cancel(let id):
             context.audit("cancel job \(id)", by: caller)
             changeJob(
-                id, for: sender, &context,
+                id, for: sender, context,
                 { job, now in
                     job.cancel(now: now)
                     return nil
@@ -195,15 +195,15 @@ extension JobCoordinator {
         case .claim(let id, let worker):
             let token = context.nextID()
             changeJob(
-                id, for: sender, &context,
-                { (job, now) throws(Failure) in
+                id, for: sender, context,
+                { (job, now) throws(GrepvineFailure) in
                     try job.requireImport()
                     return job.claim(by: worker, token: token, now: now)
                 }, then: reply)
         case .report(let lease, let progress, let transition):
             changeJob(
-                lease.job, for: sender, &context,
-                { (job, now) throws(Failure) in
+                lease.job, for: sender, context,
+                { (job, now) throws(GrepvineFailure) in
                     try job.requireImport()
                     return job.record(progress, transition, under: lease, now: now) ? lease : nil
                 }, then: reply)
@@ -212,7 +212,7 @@ extension JobCoordinator {
             chooseCutoff(context) { cutoff, jobs, context in
                 var report = JobReport(time: context.now.wall)
                 report.cutoff = cutoff
-                reply(.success(report), &jobs, &context)
+                reply(.success(report), &jobs, context)
             }
         }
     }
@@ -223,14 +223,15 @@ extension JobCoordinator {
     ///   - caller: The sender of the request; nil for this node's worker.
     ///   - change: Returns the lease that the sender holds afterwards.
     private mutating func changeJob(
-        _ id: String, for caller: JobCaller?, _ context: inout NodeContext,
-        _ change: @escaping (inout Job, WallTime) throws(Failure) -> JobLease?,
+        _ id: String, for caller: JobCaller?, _ context: NodeContext,
+        _ change: @escaping (inout Job, GrepvineTime) throws(GrepvineFailure) -> JobLease?,
         then finish: @escaping Completion<JobReport>
     ) {
-        let unknown = Failure(.unknownJob, "no job has the ID \(id.prefix(Job.maxNameLength))")
-        guard Job.isValidID(id) else { return finish(.failure(unknown), &self, &context) }
-        updateRecord(Job.recordName(id), &context) {
-            (stored: inout Job?, now) throws(Failure) -> (JobReport, hasEnded: Bool) in
+        let unknown = GrepvineFailure(
+            .unknownJob, "no job has the ID \(id.prefix(Job.maxNameLength))")
+        guard Job.isValidID(id) else { return finish(.failure(unknown), &self, context) }
+        updateRecord(Job.recordName(id), context) {
+            (stored: inout Job?, now) throws(GrepvineFailure) -> (JobReport, hasEnded: Bool) in
             guard var job = stored, caller?.maySee(job) ?? true else { throw unknown }
             let wasFinished = job.isFinished
             let lease = try change(&job, now)
@@ -245,46 +246,47 @@ extension JobCoordinator {
                         "job": .text(id), "state": .text(job.state.rawValue),
                         "applied": .count(job.counts.applied),
                     ])
-                jobs.settleJob(id, as: job, &context)
+                jobs.settleJob(id, as: job, context)
             }
-            jobs.afterIssuing { jobs, context in finish(result.map(\.0), &jobs, &context) }
+            jobs.afterIssuing { jobs, context in finish(result.map(\.0), &jobs, context) }
         }
     }
 
     private mutating func listJobs(
-        for caller: JobCaller, _ context: inout NodeContext,
+        for caller: JobCaller, _ context: NodeContext,
         then finish: @escaping Completion<JobReport>
     ) {
-        readRecord(JobIndex.recordName, &context) {
-            (result: Result<JobIndex?, Failure>, jobs, context) in
+        readRecord(JobIndex.recordName, context) {
+            (result: Result<JobIndex?, GrepvineFailure>, jobs, context) in
             if case .failure(let failure) = result {
-                return finish(.failure(failure), &jobs, &context)
+                return finish(.failure(failure), &jobs, context)
             }
             let entries = ((try? result.get())?.entries ?? []).filter {
                 caller.isAdministrator || $0.owner == caller.owner.name
             }
             if let failure = jobs.overload(adding: entries.count) {
-                return finish(.failure(failure), &jobs, &context)
+                return finish(.failure(failure), &jobs, context)
             }
-            jobs.readJobs(entries.map(\.id), &context) { result, jobs, context in
+            jobs.readJobs(entries.map(\.id), context) { result, jobs, context in
                 let time = context.now.wall
                 let visible = result.map { $0.compactMap(\.self).filter(caller.maySee) }
-                finish(visible.map { JobReport(jobs: $0, time: time) }, &jobs, &context)
+                finish(visible.map { JobReport(jobs: $0, time: time) }, &jobs, context)
             }
         }
     }
 
     /// Stores a new job, unless it exists: its index entry, its query, and then its own record.
     private mutating func create(
-        _ job: Job, restarts: Bool, by caller: JobCaller, _ context: inout NodeContext,
+        _ job: Job, restarts: Bool, by caller: JobCaller, _ context: NodeContext,
         then finish: @escaping Completion<JobReport>
     ) {
         let name = Job.recordName(job.id)
-        let conflict = Failure(.jobExists, "another job has the ID \(job.id); nothing was started")
+        let conflict = GrepvineFailure(
+            .jobExists, "another job has the ID \(job.id); nothing was started")
         let record = Job(
             id: job.id, job.specification.redacted, owner: job.owner, now: job.createdAt)
         /// Returns the report on a stored job that the request leaves in place, if there is one.
-        func existing(_ stored: Job?, at time: WallTime) throws(Failure) -> JobReport? {
+        func existing(_ stored: Job?, at time: GrepvineTime) throws(GrepvineFailure) -> JobReport? {
             guard let stored else { return nil }
             if restarts, stored.isFinished, caller.maySee(stored) { return nil }
             guard caller.maySee(stored),
@@ -292,9 +294,9 @@ extension JobCoordinator {
             else { throw conflict }
             return JobReport(jobs: [stored], time: time)
         }
-        func write(_ jobs: inout JobCoordinator, _ context: inout NodeContext) {
-            jobs.updateRecord(name, &context) {
-                (stored: inout Job?, now) throws(Failure) -> JobReport in
+        func write(_ jobs: inout JobCoordinator, _ context: NodeContext) {
+            jobs.updateRecord(name, context) {
+                (stored: inout Job?, now) throws(GrepvineFailure) -> JobReport in
                 if stored != record, let report = try existing(stored, at: now) {
                     return report
                 }
@@ -304,45 +306,46 @@ extension JobCoordinator {
                 return report
             } then: { result, jobs, context in
                 jobs.pollSoon(context)
-                finish(result, &jobs, &context)
+                finish(result, &jobs, context)
             }
         }
-        func writeQuery(_ jobs: inout JobCoordinator, _ context: inout NodeContext) {
-            guard record.specification.isRedacted else { return write(&jobs, &context) }
-            jobs.updateRecord(JobSpecification.recordName(job.id), &context) {
-                (stored: inout JobSpecification?, _) throws(Failure) in
+        func writeQuery(_ jobs: inout JobCoordinator, _ context: NodeContext) {
+            guard record.specification.isRedacted else { return write(&jobs, context) }
+            jobs.updateRecord(JobSpecification.recordName(job.id), context) {
+                (stored: inout JobSpecification?, _) throws(GrepvineFailure) in
                 guard stored?.describesSameWork(as: record) ?? true else { throw conflict }
                 stored = stored ?? job.specification
             } then: { result, jobs, context in
-                guard case .failure(let failure) = result else { return write(&jobs, &context) }
-                finish(.failure(failure.with(.notApplied)), &jobs, &context)
+                guard case .failure(let failure) = result else { return write(&jobs, context) }
+                finish(.failure(failure.with(.notApplied)), &jobs, context)
             }
         }
-        updateRecord(name, &context) { (stored: inout Job?, now) throws(Failure) -> JobReport? in
+        updateRecord(name, context) {
+            (stored: inout Job?, now) throws(GrepvineFailure) -> JobReport? in
             try existing(stored, at: now)
         } then: { result, jobs, context in
             switch result {
-            case .failure(let failure): finish(.failure(failure), &jobs, &context)
-            case .success(let report?): finish(.success(report), &jobs, &context)
+            case .failure(let failure): finish(.failure(failure), &jobs, context)
+            case .success(let report?): finish(.success(report), &jobs, context)
             case .success(nil):
-                jobs.addToIndex(job, isAdministrator: caller.isAdministrator, &context) {
+                jobs.addToIndex(job, isAdministrator: caller.isAdministrator, context) {
                     result, jobs, context in
                     guard case .failure(let failure) = result else {
-                        return writeQuery(&jobs, &context)
+                        return writeQuery(&jobs, context)
                     }
-                    finish(.failure(failure.with(.notApplied)), &jobs, &context)
+                    finish(.failure(failure.with(.notApplied)), &jobs, context)
                 }
             }
         }
     }
 
     private mutating func addToIndex(
-        _ job: Job, isAdministrator: Bool, _ context: inout NodeContext,
+        _ job: Job, isAdministrator: Bool, _ context: NodeContext,
         then finish: @escaping Completion<Void>
     ) {
         updateRecord(
-            JobIndex.recordName, &context,
-            { (stored: inout JobIndex?, now) throws(Failure) in
+            JobIndex.recordName, context,
+            { (stored: inout JobIndex?, now) throws(GrepvineFailure) in
                 var index = stored ?? JobIndex()
                 try index.add(
                     job.id, owner: job.owner.name, isAdministrator: isAdministrator, now: now)
@@ -352,63 +355,64 @@ extension JobCoordinator {
 
     /// Continues with a specification whose cutoff, if it needs one, is set and has passed.
     private mutating func fixCutoff(
-        of specification: JobSpecification, _ context: inout NodeContext,
-        then resume: @escaping (JobSpecification, inout JobCoordinator, inout NodeContext) -> Void
-    ) throws(Failure) {
+        of specification: JobSpecification, _ context: NodeContext,
+        then resume: @escaping (JobSpecification, inout JobCoordinator, NodeContext) -> Void
+    ) throws(GrepvineFailure) {
         guard case .grep(let work) = specification else {
-            return resume(specification, &self, &context)
+            return resume(specification, &self, context)
         }
         if let cutoff = work.cutoff {
             guard cutoff <= latestPossibleTimestamp(context) else {
-                throw Failure(.badRequest, "the job's cutoff is in the future; nothing was started")
+                throw GrepvineFailure(
+                    .badRequest, "the job's cutoff is in the future; nothing was started")
             }
-            return resume(specification, &self, &context)
+            return resume(specification, &self, context)
         }
         chooseCutoff(context) { cutoff, jobs, context in
             var work = work
             work.cutoff = cutoff
-            resume(.grep(work), &jobs, &context)
+            resume(.grep(work), &jobs, context)
         }
     }
 
     /// An upper bound on the timestamps that any clock within the tolerance has assigned so far.
-    private func latestPossibleTimestamp(_ context: borrowing NodeContext) -> HybridTimestamp {
+    private func latestPossibleTimestamp(_ context: NodeContext) -> HybridTimestamp {
         max(context.clock.latest, HybridTimestamp(context.now.wall + VersionClock.tolerance))
     }
 
     /// Picks a timestamp that no clock has passed yet, and continues when every clock has. This is
     /// the commit wait of Spanner (Corbett et al., 2012).
     private mutating func chooseCutoff(
-        _ context: borrowing NodeContext,
-        then resume: @escaping (HybridTimestamp, inout JobCoordinator, inout NodeContext) -> Void
+        _ context: NodeContext,
+        then resume: @escaping (HybridTimestamp, inout JobCoordinator, NodeContext) -> Void
     ) {
         let cutoff = latestPossibleTimestamp(context)
         let due = context.now.instant + VersionClock.tolerance * 2 + .milliseconds(2)
-        delayed.append((due, { resume(cutoff, &$0, &$1) }))
+        delayed.append((due, { resume(cutoff, &$0, $1) }))
     }
 
     private static func validate(_ specification: JobSpecification, id: String, restarts: Bool)
-        throws(Failure)
+        throws(GrepvineFailure)
     {
         if let problem = specification.problem(id: id, restarts: restarts) {
-            throw Failure(.badRequest, problem + "; nothing was started")
+            throw GrepvineFailure(.badRequest, problem + "; nothing was started")
         }
         guard case .grep(let work) = specification else { return }
         if let problem = work.patternProblem {
-            throw Failure(.badPattern, problem + "; nothing was started")
+            throw GrepvineFailure(.badPattern, problem + "; nothing was started")
         }
         do throws(PatternError) {
             _ = try LineMatcher(work.query)
         } catch {
-            throw Failure(.badPattern, error.description)
+            throw GrepvineFailure(.badPattern, error.description)
         }
     }
 }
 
 extension Job {
-    fileprivate func requireImport() throws(Failure) {
+    fileprivate func requireImport() throws(GrepvineFailure) {
         guard specification.runsOnNodes else { return }
-        throw Failure(.badRequest, "only the nodes work on job \(id); nothing was changed")
+        throw GrepvineFailure(.badRequest, "only the nodes work on job \(id); nothing was changed")
     }
 }
 
@@ -442,65 +446,69 @@ extension JobIndex: JobRecord {
 
 /// Reading and changing the records of jobs.
 extension JobCoordinator {
-    typealias Completion<Value> = (Result<Value, Failure>, inout JobCoordinator, inout NodeContext)
+    typealias Completion<Value> = (
+        Result<Value, GrepvineFailure>, inout JobCoordinator, NodeContext
+    )
         -> Void
 
     /// Reads a record, applies `change` and writes the result by compare-and-set if it differs.
     /// After a conflict it starts again, so `change` must tolerate finding its own earlier result.
     mutating func updateRecord<Record: JobRecord, Output>(
-        _ name: String, until deadline: Instant? = nil, _ context: inout NodeContext,
-        _ change: @escaping (inout Record?, WallTime) throws(Failure) -> Output,
+        _ name: String, until deadline: Instant? = nil, _ context: NodeContext,
+        _ change: @escaping (inout Record?, GrepvineTime) throws(GrepvineFailure) -> Output,
         then finish: @escaping Completion<Output>
     ) {
         let deadline = deadline ?? context.now.instant + context.timeouts.operation
         issue(.systemRecord(.read(name: name))) { response, jobs, context in
-            do throws(Failure) {
+            do throws(GrepvineFailure) {
                 let entry = try response.recordEntry()
                 let stored: Record? = try Self.decode(entry, of: name)
                 var record = stored
                 let output = try change(&record, context.now.wall)
-                guard record != stored else { return finish(.success(output), &jobs, &context) }
+                guard record != stored else { return finish(.success(output), &jobs, context) }
                 let write = SystemRecordRequest.write(
                     name: name, value: record?.encoded(), ifVersion: entry?.version,
                     ttl: record?.lifetime, usesReserve: true)
                 jobs.issue(.systemRecord(write)) { response, jobs, context in
                     guard case .failure(let failure) = response else {
-                        return finish(.success(output), &jobs, &context)
+                        return finish(.success(output), &jobs, context)
                     }
                     guard failure.code == .conflict, context.now.instant < deadline else {
-                        return finish(.failure(failure), &jobs, &context)
+                        return finish(.failure(failure), &jobs, context)
                     }
-                    jobs.updateRecord(name, until: deadline, &context, change, then: finish)
+                    jobs.updateRecord(name, until: deadline, context, change, then: finish)
                 }
             } catch {
-                finish(.failure(error), &jobs, &context)
+                finish(.failure(error), &jobs, context)
             }
         }
     }
 
     private mutating func readRecord<Record: JobRecord>(
-        _ name: String, _ context: inout NodeContext, then finish: @escaping Completion<Record?>
+        _ name: String, _ context: NodeContext, then finish: @escaping Completion<Record?>
     ) {
-        updateRecord(name, &context, { (record: inout Record?, _) in record }, then: finish)
+        updateRecord(name, context, { (record: inout Record?, _) in record }, then: finish)
     }
 
     /// Reads the jobs with these IDs. The result has nil for each job without a record.
     private mutating func readJobs(
-        _ ids: [String], _ context: inout NodeContext, then finish: @escaping Completion<[Job?]>
+        _ ids: [String], _ context: NodeContext, then finish: @escaping Completion<[Job?]>
     ) {
-        guard !ids.isEmpty else { return finish(.success([]), &self, &context) }
-        var results = [Result<Job?, Failure>](repeating: .success(nil), count: ids.count)
+        guard !ids.isEmpty else { return finish(.success([]), &self, context) }
+        var results = [Result<Job?, GrepvineFailure>](repeating: .success(nil), count: ids.count)
         var remaining = ids.count
         for (index, id) in ids.enumerated() {
-            readRecord(Job.recordName(id), &context) {
-                (result: Result<Job?, Failure>, jobs, context) in
+            readRecord(Job.recordName(id), context) {
+                (result: Result<Job?, GrepvineFailure>, jobs, context) in
                 (results[index], remaining) = (result, remaining - 1)
                 guard remaining == 0 else { return }
-                do throws(Failure) {
-                    let found = try results.map { (result) throws(Failure) in try result.get() }
-                    finish(.success(found), &jobs, &context)
+                do throws(GrepvineFailure) {
+                    let found = try results.map { (result) throws(GrepvineFailure) in
+                        try result.get()
+                    }
+                    finish(.success(found), &jobs, context)
                 } catch {
-                    finish(.failure(error), &jobs, &context)
+                    finish(.failure(error), &jobs, context)
                 }
             }
         }
@@ -509,13 +517,13 @@ extension JobCoordinator {
     /// Continues with a running job's query in place of its hash. The job stays redacted if the
     /// query has been deleted or lost.
     private mutating func loadQuery(
-        of job: Job, _ context: inout NodeContext, then finish: @escaping Completion<Job>
+        of job: Job, _ context: NodeContext, then finish: @escaping Completion<Job>
     ) {
         guard !job.isFinished, case .grep(let work) = job.specification, work.isRedacted else {
-            return finish(.success(job), &self, &context)
+            return finish(.success(job), &self, context)
         }
         updateRecord(
-            JobSpecification.recordName(job.id), &context,
+            JobSpecification.recordName(job.id), context,
             { (stored: inout JobSpecification?, _) in
                 guard case .grep(var full)? = stored, stored?.describesSameWork(as: job) == true
                 else { return job }
@@ -528,36 +536,36 @@ extension JobCoordinator {
     }
 
     private mutating func deleteQuery(
-        of id: String, _ context: inout NodeContext, then finish: @escaping Completion<Void>
+        of id: String, _ context: NodeContext, then finish: @escaping Completion<Void>
     ) {
         updateRecord(
-            JobSpecification.recordName(id), &context,
+            JobSpecification.recordName(id), context,
             { (stored: inout JobSpecification?, _) in stored = nil }, then: finish)
     }
 
     /// Updates the index for a job that has finished or has no record, and deletes its query and
     /// the jobs that no longer fit. After a failure, the next poll of any node repeats it.
-    private mutating func settleJob(_ id: String, as job: Job?, _ context: inout NodeContext) {
+    private mutating func settleJob(_ id: String, as job: Job?, _ context: NodeContext) {
         guard job?.specification.isRedacted == true else {
-            return settleEntry(id, as: job, &context)
+            return settleEntry(id, as: job, context)
         }
-        deleteQuery(of: id, &context) { result, jobs, context in
-            if case .success = result { jobs.settleEntry(id, as: job, &context) }
+        deleteQuery(of: id, context) { result, jobs, context in
+            if case .success = result { jobs.settleEntry(id, as: job, context) }
         }
     }
 
-    private mutating func settleEntry(_ id: String, as job: Job?, _ context: inout NodeContext) {
-        updateRecord(JobIndex.recordName, &context) { (index: inout JobIndex?, now) in
+    private mutating func settleEntry(_ id: String, as job: Job?, _ context: NodeContext) {
+        updateRecord(JobIndex.recordName, context) { (index: inout JobIndex?, now) in
             (index?.settle(id, as: job, now: now) ?? [], index?.unfinished.contains(id) == true)
         } then: { result, jobs, context in
             guard case .success((let excess, let isListed)) = result else { return }
             if job == nil, !isListed {
-                jobs.deleteQuery(of: id, &context) { _, _, _ in
+                jobs.deleteQuery(of: id, context) { _, _, _ in
                     // The query of a failed creation expires if it cannot be deleted.
                 }
             }
             for dropped in excess {
-                jobs.updateRecord(Job.recordName(dropped), &context) { (job: inout Job?, _) in
+                jobs.updateRecord(Job.recordName(dropped), context) { (job: inout Job?, _) in
                     if job?.isFinished == true { job = nil }
                 } then: { _, _, _ in
                     // A record that could not be deleted expires.
@@ -566,19 +574,19 @@ extension JobCoordinator {
         }
     }
 
-    private static func decode<Record: JobRecord>(_ entry: Entry?, of name: String)
-        throws(Failure) -> Record?
+    private static func decode<Record: JobRecord>(_ entry: GrepvineEntry?, of name: String)
+        throws(GrepvineFailure) -> Record?
     {
         guard let entry else { return nil }
         guard let record = entry.value.withUnsafeBytes({ try? Record(decoding: $0) }) else {
-            throw Failure(.dataLoss, "the system record \(name) cannot be decoded")
+            throw GrepvineFailure(.dataLoss, "the system record \(name) cannot be decoded")
         }
         return record
     }
 }
 
 extension Response {
-    fileprivate func recordEntry() throws(Failure) -> Entry? {
+    fileprivate func recordEntry() throws(GrepvineFailure) -> GrepvineEntry? {
         switch self {
         case .entry(let entry): return entry
         case .failure(let failure): throw failure
@@ -591,8 +599,7 @@ extension Response {
 /// one from a peer's notice, or from a change of the index in its own replica.
 extension JobCoordinator {
     /// Periodic work. On an idle node it is one lookup in the local store.
-    package mutating func tick(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
-    {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         isYielding = context.metrics.requests != clientRequestsAtLastTick
         clientRequestsAtLastTick = context.metrics.requests
         guard let version = replica.store.find(JobIndex.key)?.version,
@@ -602,94 +609,93 @@ extension JobCoordinator {
         pollSoon(context)
     }
 
-    mutating func pollSoon(_ context: borrowing NodeContext) {
+    mutating func pollSoon(_ context: NodeContext) {
         nextPoll = min(nextPoll, context.now.instant)
     }
 
     /// Sends a newly connected peer what it may have missed about unfinished jobs.
-    package func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+    package func linkUp(_ peer: NodeID, _ context: NodeContext) {
         guard !unfinished.isEmpty else { return }
         _ = context.send(JobNotice(rewrites: rewrites.all), 0, to: peer)
     }
 
     /// Notifies all nodes that a key was given a new version without a change of its value.
-    package mutating func announce(_ rewrite: RewriteTable.Rewrite, _ context: inout NodeContext) {
+    package mutating func announce(_ rewrite: RewriteTable.Rewrite, _ context: NodeContext) {
         guard isActive else { return }
         let notice = JobNotice(rewrites: [rewrites.insert(rewrite)])
-        broadcast(notice, &context)
+        broadcast(notice, context)
     }
 
-    package mutating func handle(_ notice: JobNotice, _ context: borrowing NodeContext) {
+    package mutating func handle(_ notice: JobNotice, _ context: NodeContext) {
         for rewrite in notice.rewrites { rewrites.insert(rewrite) }
         if notice.rewrites.isEmpty || !isActive { pollSoon(context) }
     }
 
     /// Reads the unfinished jobs, and claims a part if this node has none.
-    package mutating func pollIfDue(_ context: inout NodeContext) {
+    package mutating func pollIfDue(_ context: NodeContext) {
         guard nextPoll <= context.now.instant else { return }
         guard !isPolling else {
             nextPoll = context.now.instant + .milliseconds(20)
             return
         }
         (isPolling, nextPoll) = (true, .distantFuture)
-        readRecord(JobIndex.recordName, &context) {
-            (result: Result<JobIndex?, Failure>, jobs, context) in
+        readRecord(JobIndex.recordName, context) {
+            (result: Result<JobIndex?, GrepvineFailure>, jobs, context) in
             guard case .success(let index) = result else {
-                return jobs.endPoll(next: .seconds(1), &context)
+                return jobs.endPoll(next: .seconds(1), context)
             }
             let indexed = index?.unfinished ?? []
             let ids = indexed + jobs.unfinished.filter { !indexed.contains($0) }
-            jobs.readJobs(ids, &context) { result, jobs, context in
+            jobs.readJobs(ids, context) { result, jobs, context in
                 guard case .success(let found) = result else {
-                    return jobs.endPoll(next: .seconds(1), &context)
+                    return jobs.endPoll(next: .seconds(1), context)
                 }
                 // A running job that the index lacks has outlived all replicas of the index.
                 let lost = found.dropFirst(indexed.count).compactMap(\.self).filter {
                     !$0.isFinished
                 }
                 for job in lost {
-                    jobs.addToIndex(job, isAdministrator: true, &context) { _, _, _ in
+                    jobs.addToIndex(job, isAdministrator: true, context) { _, _, _ in
                         // After a failure, the next poll repeats it.
                     }
                 }
                 let listed: [(id: String, job: Job?)] =
                     Array(zip(indexed, found)) + lost.map { ($0.id, $0) }
                 for (id, job) in listed where job?.isFinished ?? true {
-                    jobs.settleJob(id, as: job, &context)
+                    jobs.settleJob(id, as: job, context)
                 }
-                jobs.afterIssuing { jobs, context in jobs.review(listed, &context) }
+                jobs.afterIssuing { jobs, context in jobs.review(listed, context) }
             }
         }
     }
 
-    private mutating func review(_ listed: [(id: String, job: Job?)], _ context: inout NodeContext)
-    {
+    private mutating func review(_ listed: [(id: String, job: Job?)], _ context: NodeContext) {
         let running = listed.compactMap(\.job).filter { !$0.isFinished }
         if running.contains(where: { !unfinished.contains($0.id) }) {
-            broadcast(JobNotice(rewrites: []), &context)
+            broadcast(JobNotice(rewrites: []), context)
         }
         unfinished = running.map(\.id)
         waitingParts = running.reduce(0) { $0 + $1.waitingParts(at: context.now.wall) }
         // A compaction removes what earlier jobs delete, including their queries, so it waits.
         let grepJobs = listed.compactMap(\.job).filter { $0.specification.isRedacted }
         for job in running where grepJobs.allSatisfy({ $0.createdAt > job.createdAt }) {
-            reviewCompaction(job, &context)
+            reviewCompaction(job, context)
         }
         // Choosing the job that has advanced least keeps a long job from starving the others.
         let claimable = running.filter { canClaimPart(of: $0, context) }
         if let job = claimable.min(by: { $0.doneParts < $1.doneParts }) {
-            claimPart(of: job.id, &context)
+            claimPart(of: job.id, context)
         }
         guard !listed.isEmpty else {
             rewrites = RewriteTable()
-            return endPoll(next: nil, &context)
+            return endPoll(next: nil, context)
         }
         // Imports are polled only for the metric.
         let hasOnlyImports = listed.allSatisfy { $0.job?.specification.runsOnNodes == false }
-        endPoll(next: .seconds(hasOnlyImports ? 10 : 1), &context)
+        endPoll(next: .seconds(hasOnlyImports ? 10 : 1), context)
     }
 
-    private func canClaimPart(of job: Job, _ context: borrowing NodeContext) -> Bool {
+    private func canClaimPart(of job: Job, _ context: NodeContext) -> Bool {
         // An older topology may lack the job's owner.
         guard attempt == nil, !isClaiming, case .grep = job.specification,
             context.epoch >= job.owner.epoch
@@ -698,12 +704,12 @@ extension JobCoordinator {
         return trial.claim(by: context.name(of: context.id), token: 0, now: context.now.wall) != nil
     }
 
-    private mutating func endPoll(next delay: Duration?, _ context: inout NodeContext) {
+    private mutating func endPoll(next delay: Duration?, _ context: NodeContext) {
         isPolling = false
         if let delay { nextPoll = min(nextPoll, context.now.instant + delay) }
     }
 
-    private func broadcast(_ notice: JobNotice, _ context: inout NodeContext) {
+    private func broadcast(_ notice: JobNotice, _ context: NodeContext) {
         for peer in context.peers.all.map(\.id) { _ = context.send(notice, 0, to: peer) }
     }
 }
@@ -713,12 +719,12 @@ extension JobCoordinator {
     /// The limits on the commands in flight, without and with client traffic.
     private static let jobWindow = (idle: 512, yielding: 64)
 
-    private mutating func claimPart(of id: String, _ context: inout NodeContext) {
+    private mutating func claimPart(of id: String, _ context: NodeContext) {
         let (worker, token, start) = (
             context.name(of: context.id), context.nextID(), context.now.instant
         )
         isClaiming = true
-        changeJob(id, for: nil, &context) { job, now in
+        changeJob(id, for: nil, context) { job, now in
             job.claim(by: worker, token: token, now: now)
         } then: { result, jobs, context in
             guard let report = try? result.get(), let lease = report.lease,
@@ -727,21 +733,22 @@ extension JobCoordinator {
                 jobs.isClaiming = false
                 return
             }
-            jobs.loadQuery(of: job, &context) { result, jobs, context in
+            jobs.loadQuery(of: job, context) { result, jobs, context in
                 jobs.isClaiming = false
                 guard let job = try? result.get() else { return }
                 jobs.attempt = PartAttempt(lease, of: job, now: start)
-                if jobs.attempt == nil { jobs.failWithoutQuery(job, lease, &context) }
+                if jobs.attempt == nil { jobs.failWithoutQuery(job, lease, context) }
             }
         }
     }
 
     private mutating func failWithoutQuery(
-        _ job: Job, _ lease: JobLease, _ context: inout NodeContext
+        _ job: Job, _ lease: JobLease, _ context: NodeContext
     ) {
-        let error = JobError(code: Failure.Code.dataLoss.rawValue, message: "the query is lost")
+        let error = JobError(
+            code: GrepvineFailure.Code.dataLoss.rawValue, message: "the query is lost")
         let progress = JobProgress(counts: job.parts[lease.part].counts, errors: [error])
-        changeJob(job.id, for: nil, &context) { job, now in
+        changeJob(job.id, for: nil, context) { job, now in
             if !job.isFinished { _ = job.record(progress, .fail, under: lease, now: now) }
             return nil
         } then: { _, _, _ in
@@ -751,7 +758,7 @@ extension JobCoordinator {
 
     /// Begins a step of the attempt, and returns false if none is due. The node then calls
     /// `issueCommand` while it has capacity, and `endStep`.
-    package mutating func beginStep(_ accounts: AccountTable, _ context: borrowing NodeContext)
+    package mutating func beginStep(_ accounts: AccountTable, _ context: NodeContext)
         -> Bool
     {
         guard var attempt, attempt.nextStep <= context.now.instant else { return false }
@@ -759,7 +766,7 @@ extension JobCoordinator {
             !accounts.authorizes(attempt.owner, to: attempt.work.action, at: context.now.wall)
         {
             let text = "\(attempt.owner.name) has lost rights with which the job was created"
-            attempt.fail(Failure(.permissionDenied, text))
+            attempt.fail(GrepvineFailure(.permissionDenied, text))
             attempt.end(with: .fail)
         }
         if context.now.instant - attempt.renewedAt >= Job.leaseDuration {
@@ -770,12 +777,12 @@ extension JobCoordinator {
     }
 
     /// Requests more hits, and reports when that is due.
-    package mutating func endStep(_ context: inout NodeContext) {
+    package mutating func endStep(_ context: NodeContext) {
         guard var attempt = self.attempt.take() else { return }
         if attempt.ending == nil { fetchHits(for: &attempt) }
         if !attempt.isReporting, attempt.outcome != nil || attempt.nextReport <= context.now.instant
         {
-            report(attempt.outcome ?? .checkpoint, of: &attempt, &context)
+            report(attempt.outcome ?? .checkpoint, of: &attempt, context)
         }
         // Every response brings the next step forward.
         let isHeldBack = attempt.inFlight == 0 && !attempt.queue.isEmpty
@@ -800,8 +807,9 @@ extension JobCoordinator {
     }
 
     private mutating func handle(
-        _ response: Response, toChangeOf key: Key, _ matched: Version, under lease: JobLease,
-        _ context: borrowing NodeContext
+        _ response: Response, toChangeOf key: GrepvineKey, _ matched: GrepvineVersion,
+        under lease: JobLease,
+        _ context: NodeContext
     ) {
         guard attempt?.lease == lease else { return }
         attempt?.inFlight -= 1
@@ -818,11 +826,11 @@ extension JobCoordinator {
         case .atomic(.null, _), .atomic(.array([.integer(0)]), _):
             attempt?.counts.skipped += 1
         case .failure(let failure): attempt?.fail(failure)
-        case .atomic(.error(let text, _), _): attempt?.fail(Failure(.badRequest, text))
+        case .atomic(.error(let text, _), _): attempt?.fail(GrepvineFailure(.badRequest, text))
         case .atomic(.array(let replies), _):
             guard case .error(let text, _)? = replies.first else { fallthrough }
-            attempt?.fail(Failure(.badRequest, text))
-        default: attempt?.fail(Failure(.badRequest, "unexpected reply for the key \(key)"))
+            attempt?.fail(GrepvineFailure(.badRequest, text))
+        default: attempt?.fail(GrepvineFailure(.badRequest, "unexpected reply for the key \(key)"))
         }
     }
 
@@ -847,16 +855,16 @@ extension JobCoordinator {
     }
 
     private mutating func report(
-        _ transition: Job.Transition, of attempt: inout PartAttempt, _ context: inout NodeContext
+        _ transition: Job.Transition, of attempt: inout PartAttempt, _ context: NodeContext
     ) {
         let (lease, start) = (attempt.lease, context.now.instant)
         let progress = attempt.takeProgress(for: transition)
         (attempt.isReporting, attempt.nextReport) = (true, start + PartAttempt.reportInterval)
         if transition != .checkpoint { attempt.end(with: transition) }
-        changeJob(lease.job, for: nil, &context) { job, now in
+        changeJob(lease.job, for: nil, context) { job, now in
             job.record(progress, transition, under: lease, now: now) ? lease : nil
         } then: { result, jobs, context in
-            guard transition == .checkpoint else { return jobs.finishAttempt(&context) }
+            guard transition == .checkpoint else { return jobs.finishAttempt(context) }
             jobs.attempt?.isReporting = false
             jobs.scheduleAttempt(context)
             switch result {
@@ -870,7 +878,7 @@ extension JobCoordinator {
     }
 
     /// Ends the attempt after its last report. If that has failed, the part is claimed again.
-    private mutating func finishAttempt(_ context: inout NodeContext) {
+    private mutating func finishAttempt(_ context: NodeContext) {
         guard let attempt = self.attempt.take() else { return }
         if let failure = attempt.failure {
             context.warn(
@@ -887,7 +895,7 @@ extension JobCoordinator {
     }
 
     /// Brings the next step forward. Under client traffic, steps are a millisecond apart.
-    private mutating func scheduleAttempt(_ context: borrowing NodeContext) {
+    private mutating func scheduleAttempt(_ context: NodeContext) {
         guard let next = attempt?.nextStep else { return }
         let due = min(next, context.now.instant + .milliseconds(isYielding ? 1 : 0))
         attempt?.nextStep = due
@@ -909,14 +917,14 @@ extension JobCoordinator {
     private static let connectTimeout = Duration.seconds(3)
 
     /// Gives up the parts of unreachable nodes, and claims this node's part if it is free to.
-    private mutating func reviewCompaction(_ job: Job, _ context: inout NodeContext) {
+    private mutating func reviewCompaction(_ job: Job, _ context: NodeContext) {
         guard case .compact(let nodes) = job.specification else { return }
         let isOverdue = context.now.wall - job.createdAt > Self.connectTimeout
         let unreached = nodes.indices.filter { isOverdue && !context.isReachable(nodes[$0]) }
             .map { (part: $0, name: context.name(of: nodes[$0])) }
         let own = compaction == nil && !isClaiming ? nodes.firstIndex(of: context.id) : nil
         let (worker, token) = (context.name(of: context.id), context.nextID())
-        func change(_ job: inout Job, _ now: WallTime) -> JobLease? {
+        func change(_ job: inout Job, _ now: GrepvineTime) -> JobLease? {
             for (part, name) in unreached { job.giveUp(part, of: name, token: token, now: now) }
             // All workers renew their leases in one record, so their number is limited.
             let active = job.parts.count - job.doneParts - job.waitingParts(at: now)
@@ -927,7 +935,7 @@ extension JobCoordinator {
         _ = change(&trial, context.now.wall)
         guard trial != job else { return }
         if own != nil { isClaiming = true }
-        changeJob(job.id, for: nil, &context, change) { result, jobs, context in
+        changeJob(job.id, for: nil, context, change) { result, jobs, context in
             if own != nil { jobs.isClaiming = false }
             guard let lease = try? result.get().lease else { return }
             jobs.compaction = CompactionAttempt(
@@ -938,8 +946,8 @@ extension JobCoordinator {
 
     /// Advances this node's compaction, if there is one, and reports on it. Called every 100 ms.
     package mutating func stepCompaction(
-        _ antiEntropy: inout AntiEntropy, _ handoff: HintedHandoff, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ antiEntropy: inout AntiEntropy, _ handoff: HintedHandoff, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard var attempt = compaction.take() else { return }
         guard attempt.holdsLease else {
@@ -947,7 +955,7 @@ extension JobCoordinator {
             return pollSoon(context)
         }
         defer { compaction = attempt }
-        attempt.work.step(&antiEntropy, handoff, &context, &replica)
+        attempt.work.step(&antiEntropy, handoff, context, replica)
         guard attempt.nextReport <= context.now.instant else { return }
         attempt.nextReport = .distantFuture
         let (lease, isFinished) = (attempt.lease, attempt.work.isFinished)
@@ -955,7 +963,7 @@ extension JobCoordinator {
         let counts = JobCounts(
             skipped: replica.store.statistics.tombstones, rejected: errors.isEmpty ? 0 : 1)
         let progress = JobProgress(cursor: attempt.work.percentDone, counts: counts, errors: errors)
-        changeJob(lease.job, for: nil, &context) { job, now in
+        changeJob(lease.job, for: nil, context) { job, now in
             job.record(progress, isFinished ? .complete : .checkpoint, under: lease, now: now)
                 ? lease : nil
         } then: { result, jobs, context in

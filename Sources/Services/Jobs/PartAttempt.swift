@@ -24,13 +24,13 @@ struct PartAttempt {
     /// The number of the latest request for a batch.
     var searchRequest: UInt64 = 0
     /// The matching documents for which no command has been sent yet.
-    var queue: ArraySlice<(key: Key, version: Version)> = []
+    var queue: ArraySlice<(key: GrepvineKey, version: GrepvineVersion)> = []
     var inFlight = 0
     var counts: JobCounts
     /// The errors since the last report, one for each code.
     var errors: [JobError] = []
     /// The last failure that makes another attempt at the part necessary.
-    private(set) var failure: Failure?
+    private(set) var failure: GrepvineFailure?
     /// Set when the attempt must send no further commands, to the transition that ends it.
     private(set) var ending: Job.Transition?
     var isReporting = false
@@ -66,7 +66,7 @@ struct PartAttempt {
     }
 
     /// Returns the command that changes a document only if it still has the version.
-    func command(ifVersion version: Version) -> AtomicCommand {
+    func command(ifVersion version: GrepvineVersion) -> AtomicCommand {
         let command =
             switch work.action {
             case .delete: AtomicCommand("del")
@@ -83,7 +83,9 @@ struct PartAttempt {
                 accepted.append((hit.key, hit.version))
             } else {
                 counts.rejected += 1
-                note(Failure(.permissionDenied, "\(owner.name) may not change the key \(hit.key)"))
+                note(
+                    GrepvineFailure(
+                        .permissionDenied, "\(owner.name) may not change the key \(hit.key)"))
             }
         }
         queue = accepted[...]
@@ -93,14 +95,14 @@ struct PartAttempt {
         guard let summary = batch.summary, !summary.coversAllPartitions else { return }
         let reasons = summary.reasonNames.joined(separator: ", ")
         fail(
-            Failure(
-                Failure.Code(rawValue: "incomplete"),
+            GrepvineFailure(
+                GrepvineFailure.Code(rawValue: "incomplete"),
                 "\(summary.missingPartitions) partitions were not searched completely (\(reasons))")
         )
     }
 
     /// Records a failure after which the part has to be repeated.
-    mutating func fail(_ failure: Failure) {
+    mutating func fail(_ failure: GrepvineFailure) {
         self.failure = failure
         note(failure)
     }
@@ -117,7 +119,7 @@ struct PartAttempt {
         return JobProgress(counts: counts, errors: errors)
     }
 
-    private mutating func note(_ failure: Failure) {
+    private mutating func note(_ failure: GrepvineFailure) {
         let code = failure.code.rawValue
         let earlier = errors.firstIndex { $0.code == code }.map { errors.remove(at: $0).count }
         errors.append(JobError(code: code, message: failure.cause, count: (earlier ?? 0) + 1))

@@ -10,25 +10,25 @@ package import GrepvineReplication
 package struct RewriteTable {
     package struct Rewrite: Equatable {
         /// The ballot of the rewrite, which no other key or value has.
-        package var version: Version
+        package var version: GrepvineVersion
         /// The version under which the value was written.
-        package var original: Version
+        package var original: GrepvineVersion
 
-        package init(version: Version, original: Version) {
+        package init(version: GrepvineVersion, original: GrepvineVersion) {
             (self.version, self.original) = (version, original)
         }
     }
 
-    private var originals: [Version: Version] = [:]
+    private var originals: [GrepvineVersion: GrepvineVersion] = [:]
     /// The keys of `originals`, oldest first.
-    private var order: ArraySlice<Version> = []
+    private var order: ArraySlice<GrepvineVersion> = []
 
     static let capacity = 8192
 
     var all: [Rewrite] { order.map { Rewrite(version: $0, original: original(of: $0)) } }
 
     /// Returns the version under which the value that now has `version` was written.
-    func original(of version: Version) -> Version { originals[version] ?? version }
+    func original(of version: GrepvineVersion) -> GrepvineVersion { originals[version] ?? version }
 
     /// Adds a rewrite, and returns it with the first version of a value that was rewritten before.
     @discardableResult

@@ -7,10 +7,10 @@ package import GrepvineTransport
 /// node decides which keys are in the keyring, but knows only their IDs.
 package final class KeyVault {
     private struct KeyEntry {
-        let key: SecretKey
+        let key: GrepvineSecretKey
         let cipher: AuthenticatedCipher
 
-        init(_ key: SecretKey) {
+        init(_ key: GrepvineSecretKey) {
             self.key = key
             cipher = AuthenticatedCipher(key)
         }
@@ -21,7 +21,7 @@ package final class KeyVault {
     private var entries: [KeyID: KeyEntry]
     /// Secret keys recently received in encrypted keyring messages, kept until the node decides
     /// whether to install them.
-    private var staged: [SecretKey] = []
+    private var staged: [GrepvineSecretKey] = []
     private static let maxStagedKeys = 8
     /// The next nonce. It only increases, so it never repeats within a boot; it starts at a random
     /// 95-bit value, so a collision with another boot is negligible.
@@ -68,7 +68,7 @@ package final class KeyVault {
 
     /// Converts an incoming datagram into an event, decrypting it if necessary. The datagram names
     /// its key, so a forgery costs only one decryption attempt.
-    package func event(for datagram: [UInt8], from address: Address) -> NodeEvent {
+    package func event(for datagram: [UInt8], from address: GrepvineAddress) -> NodeEvent {
         guard GossipDatagramFraming.format(of: datagram[...]) == .encrypted else {
             return .datagram(datagram, from: address)
         }
@@ -136,7 +136,7 @@ extension KeyVault {
             nonce: nextNonce().bytes)
     }
 
-    private func stage(_ keys: [SecretKey]) {
+    private func stage(_ keys: [GrepvineSecretKey]) {
         staged = (staged.filter { !keys.contains($0) } + keys).suffix(Self.maxStagedKeys)
     }
 

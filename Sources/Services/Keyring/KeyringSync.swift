@@ -43,8 +43,8 @@ package struct KeyringSync {
 extension KeyringSync {
     private static var timeout: Duration { .milliseconds(1500) }
 
-    package mutating func onKeyring(
-        _ request: KeyringRequest, _ id: RequestID, _ context: inout NodeContext
+    package mutating func handleKeyring(
+        _ request: KeyringRequest, _ id: RequestID, _ context: NodeContext
     ) {
         guard ring != nil else {
             return context.reply(.failure(Self.keyless), to: id)
@@ -52,21 +52,21 @@ extension KeyringSync {
         guard queries.count < Self.maxPendingRequests else {
             let text =
                 "too many keyring requests in progress, the limit is \(Self.maxPendingRequests)"
-            return context.reply(.failure(Failure(.overloaded, text)), to: id)
+            return context.reply(.failure(GrepvineFailure(.overloaded, text)), to: id)
         }
         switch request {
-        case .list: pollPeers(PendingRequest(request: id, waiting: []), &context)
-        case .change(let envelope): context.effects.append(.keyring(.decryptChange(envelope, id)))
+        case .list: pollPeers(PendingRequest(request: id, waiting: []), context)
+        case .change(let envelope): context.perform(.keyring(.decryptChange(envelope, id)))
         }
     }
 
-    package mutating func onKeyring(_ event: KeyVaultResult, _ context: inout NodeContext) {
+    package mutating func handleKeyring(_ event: KeyVaultResult, _ context: NodeContext) {
         switch event {
         case .changeDecrypted(nil, let id): context.reply(.failure(Self.unauthorized), to: id)
         case .changeDecrypted(let change?, let id):
-            pollPeers(PendingRequest(request: id, change: change, waiting: []), &context)
+            pollPeers(PendingRequest(request: id, change: change, waiting: []), context)
         case .offerDecrypted(let ring, let peer, let request):
-            handleOffer(ring, from: peer, request, &context)
+            handleOffer(ring, from: peer, request, context)
         case .offerEncrypted(let envelope, let peer, let request):
             _ = context.send(.keyringOffer, request, envelope, to: peer)
         }
@@ -74,7 +74,7 @@ extension KeyringSync {
 
     /// Requests the keyring state of all reachable peers, which determines whether a change is
     /// safe.
-    private mutating func pollPeers(_ query: PendingRequest, _ context: inout NodeContext) {
+    private mutating func pollPeers(_ query: PendingRequest, _ context: NodeContext) {
         var query = query
         let id = context.nextID()
         let message = KeyringStateMessage(ring, wantsReply: true)
@@ -83,25 +83,25 @@ extension KeyringSync {
                 query.waiting.append(peer.id)
             }
         }
-        wait(for: query, id, &context)
+        wait(for: query, id, context)
     }
 
     private mutating func wait(
-        for query: PendingRequest, _ id: UInt64, _ context: inout NodeContext
+        for query: PendingRequest, _ id: UInt64, _ context: NodeContext
     ) {
         queries[id] = query
-        if query.waiting.isEmpty { return proceed(id, &context) }
+        if query.waiting.isEmpty { return proceed(id, context) }
         context.timers.add(.keyring(id), due: context.now.instant + Self.timeout)
     }
 
     /// Continues a request without the peers that have not replied in time.
-    package mutating func onTimeout(_ id: UInt64, _ context: inout NodeContext) {
-        proceed(id, &context)
+    package mutating func handleTimeout(_ id: UInt64, _ context: NodeContext) {
+        proceed(id, context)
     }
 
     /// Continues an operator's request once the wait for peers is over: applies its keyring change,
     /// or replies with the keyring report if no change is left to apply.
-    private mutating func proceed(_ id: UInt64, _ context: inout NodeContext) {
+    private mutating func proceed(_ id: UInt64, _ context: NodeContext) {
         guard let query = queries.removeValue(forKey: id), let ring else {
             return
         }
@@ -110,42 +110,42 @@ extension KeyringSync {
         }
         do throws(KeyringChangeError) {
             let next = try ring.changed(by: change, unconfirmed: unconfirmed(ring, context))
-            if next != ring { install(next, cause: "changed", &context) }
-            offerToAll(next, query.request, &context)
+            if next != ring { install(next, cause: "changed", context) }
+            offerToAll(next, query.request, context)
         } catch {
             context.reply(.failure(Self.failure(error)), to: query.request)
         }
     }
 
     private mutating func offerToAll(
-        _ ring: KeyringMetadata, _ request: RequestID, _ context: inout NodeContext
+        _ ring: KeyringMetadata, _ request: RequestID, _ context: NodeContext
     ) {
         var query = PendingRequest(request: request, waiting: [])
         let id = context.nextID()
         for peer in context.peers.all where peer.isReachable && peerKeyrings[peer.id]?.ring != ring
         {
-            if offer(to: peer.id, id, &context) { query.waiting.append(peer.id) }
+            if offer(to: peer.id, id, context) { query.waiting.append(peer.id) }
         }
-        wait(for: query, id, &context)
+        wait(for: query, id, context)
     }
 
     /// Offers this node's keyring to a peer that has an older one. Returns false if the peer's
     /// keyring is unknown, is not older or shares no key with it.
     private mutating func offer(
-        to peer: NodeID, _ request: UInt64, _ context: inout NodeContext
+        to peer: NodeID, _ request: UInt64, _ context: NodeContext
     ) -> Bool {
         guard let ring, let theirs = peerKeyrings[peer]?.ring,
             theirs.version < ring.version, let key = ring.sharedKey(with: theirs.keys)
         else { return false }
-        context.effects.append(.keyring(.encryptOffer(under: key, to: peer, request: request)))
+        context.perform(.keyring(.encryptOffer(under: key, to: peer, request: request)))
         return true
     }
 
     private mutating func install(
-        _ ring: KeyringMetadata, cause: String, _ context: inout NodeContext
+        _ ring: KeyringMetadata, cause: String, _ context: NodeContext
     ) {
         self.ring = ring
-        context.effects.append(.keyring(.install(ring)))
+        context.perform(.keyring(.install(ring)))
         context.log(
             .info, "keyring-\(cause)",
             [
@@ -157,29 +157,29 @@ extension KeyringSync {
     /// Installs a peer's keyring if it is newer, and replies with this node's state. `ring` is nil
     /// if decryption failed.
     private mutating func handleOffer(
-        _ ring: KeyringMetadata?, from peer: NodeID, _ request: UInt64, _ context: inout NodeContext
+        _ ring: KeyringMetadata?, from peer: NodeID, _ request: UInt64, _ context: NodeContext
     ) {
         if let ring, let mine = self.ring, ring.version > mine.version {
             peerKeyrings[peer] = .ring(ring)
-            install(ring, cause: "received", &context)
+            install(ring, cause: "received", context)
         }
         let state = KeyringStateMessage(self.ring, isFinal: true)
         _ = context.send(state, request, to: peer)
     }
 
     /// Passes a peer's encrypted keyring to the runtime for decryption.
-    package mutating func onKeyringOffer(
+    package mutating func handleKeyringOffer(
         _ envelope: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
-        context.effects.append(
+        context.perform(
             .keyring(.decryptOffer(Array(envelope.prefix(1024)), from: peer, request: request)))
     }
 
     /// Records a peer's keyring state, and starts an exchange if either side has a newer keyring.
-    package mutating func onKeyringState(
+    package mutating func handleKeyringState(
         _ message: KeyringStateMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard context.peers.position(of: peer) != nil else { return }
         peerKeyrings[peer] = message.ring.map { .ring($0) } ?? .keyless
@@ -188,17 +188,17 @@ extension KeyringSync {
             let state = KeyringStateMessage(ring, isFinal: message.wantsReply && !isNewer)
             _ = context.send(state, request, to: peer)
         }
-        if !message.isFinal { offerOrWarn(peer, request, &context) }
-        stopWaiting(for: peer, &context)
+        if !message.isFinal { offerOrWarn(peer, request, context) }
+        stopWaiting(for: peer, context)
     }
 
     private mutating func offerOrWarn(
-        _ peer: NodeID, _ request: UInt64, _ context: inout NodeContext
+        _ peer: NodeID, _ request: UInt64, _ context: NodeContext
     ) {
         guard let mine = ring, let theirs = peerKeyrings[peer]?.ring,
             mine.sharedKey(with: theirs.keys) == nil
         else {
-            _ = offer(to: peer, request, &context)
+            _ = offer(to: peer, request, context)
             return
         }
         context.log(
@@ -214,22 +214,22 @@ extension KeyringSync {
 
     /// Sends this node's keyring version and key IDs to a newly connected peer, and the encrypted
     /// keyring itself if the peer is known to have an older one.
-    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
         guard ring != nil else { return }
         _ = context.send(KeyringStateMessage(ring), context.nextID(), to: peer)
-        _ = offer(to: peer, context.nextID(), &context)
+        _ = offer(to: peer, context.nextID(), context)
     }
 
-    package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
-        stopWaiting(for: peer, &context)
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
+        stopWaiting(for: peer, context)
     }
 
     /// Stops waiting for a peer that has replied or disconnected.
-    private mutating func stopWaiting(for peer: NodeID, _ context: inout NodeContext) {
+    private mutating func stopWaiting(for peer: NodeID, _ context: NodeContext) {
         for id in queries.keys.sorted()
         where queries[id]?.waiting.contains(peer) == true {
             queries[id]?.waiting.removeAll { $0 == peer }
-            if queries[id]?.waiting.isEmpty == true { proceed(id, &context) }
+            if queries[id]?.waiting.isEmpty == true { proceed(id, context) }
         }
     }
 }
@@ -238,16 +238,14 @@ extension KeyringSync {
 extension KeyringSync {
     /// Names of the members that are unreachable or not known to have this keyring. Before a
     /// cluster forms, all peers count as members.
-    private func unconfirmed(_ ring: KeyringMetadata, _ context: borrowing NodeContext) -> [String]
-    {
+    private func unconfirmed(_ ring: KeyringMetadata, _ context: NodeContext) -> [String] {
         context.peers.all.filter { peer in
             (context.topology == nil || context.topology?.member(peer.id) != nil)
                 && !(peer.isReachable && peerKeyrings[peer.id]?.ring == ring)
         }.map(\.name)
     }
 
-    private func report(_ ring: KeyringMetadata, _ context: borrowing NodeContext) -> KeyringReport
-    {
+    private func report(_ ring: KeyringMetadata, _ context: NodeContext) -> KeyringReport {
         let own = KeyringReport.NodeStatus(
             id: context.id, name: context.configuration.name, state: .current, ring: ring)
         return KeyringReport(
@@ -272,37 +270,39 @@ extension KeyringSync {
         }
     }
 
-    private static var keyless: Failure {
-        Failure(
+    private static var keyless: GrepvineFailure {
+        GrepvineFailure(
             .badRequest,
             "this node has no gossip key; start it with --gossip-key-file FILE")
     }
 
-    private static var unauthorized: Failure {
-        Failure(
+    private static var unauthorized: GrepvineFailure {
+        GrepvineFailure(
             .unauthorized,
             "the keyring change is encrypted with an unknown key or for another cluster;"
                 + " nothing was changed")
     }
 
-    private static func failure(_ error: KeyringChangeError) -> Failure {
+    private static func failure(_ error: KeyringChangeError) -> GrepvineFailure {
         switch error {
         case .versionMismatch:
-            Failure(.conflict, "the keyring was changed concurrently; list it and try again")
+            GrepvineFailure(
+                .conflict, "the keyring was changed concurrently; list it and try again")
         case .versionExhausted:
-            Failure(.badRequest, "the keyring's version is at its limit, 2^62; nothing was changed")
+            GrepvineFailure(
+                .badRequest, "the keyring's version is at its limit, 2^62; nothing was changed")
         case .full:
-            Failure(
+            GrepvineFailure(
                 .badRequest,
                 "the keyring is full, the limit is \(KeyringMetadata.capacity) keys;"
                     + " remove one first"
             )
-        case .noSuchKey(let key): Failure(.badRequest, "key \(key) is not in the keyring")
+        case .noSuchKey(let key): GrepvineFailure(.badRequest, "key \(key) is not in the keyring")
         case .isPrimary(let key):
-            Failure(
+            GrepvineFailure(
                 .badRequest, "cannot remove the primary key \(key); make another key primary first")
         case .unconfirmed(let names):
-            Failure(
+            GrepvineFailure(
                 .unavailable,
                 "\(names.joined(separator: ", ")) did not confirm the current keyring and"
                     + " could be locked out of gossip (override with --force); nothing was"

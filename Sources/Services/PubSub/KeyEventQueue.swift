@@ -43,7 +43,7 @@ struct KeyEventQueue {
     var isFull: Bool { own.isFull }
 
     mutating func add(
-        _ change: KeyChange, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ change: KeyChange, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let master = context.master(of: change.partition, replica) else { return }
         if change.isCopy, context.now.wall - change.version.clock.wall > context.timeouts.operation
@@ -60,8 +60,8 @@ struct KeyEventQueue {
 
     /// Records that the store has dropped changes of these partitions.
     mutating func recordOverflow(
-        in partitions: PartitionSet, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        in partitions: PartitionSet, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         for partition in partitions.elements where !hasLoss {
             hasLoss = context.master(of: partition, replica) == context.id
@@ -70,7 +70,7 @@ struct KeyEventQueue {
 
     /// Forgets the changes that their masters must have published, and takes over those that a
     /// former master may not have. Must be called periodically, and after each new topology.
-    mutating func review(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica) {
+    mutating func review(_ context: NodeContext, _ replica: LocalReplica) {
         let now = context.now.instant
         let isNewTopology = exchange(&epoch, with: context.epoch) != context.epoch
         for master in delegated.keys.sorted() {
@@ -87,8 +87,8 @@ struct KeyEventQueue {
 
     /// Removes the changes that have another master now, and keeps its own among them.
     private mutating func takeOver(
-        _ events: inout Events, from former: NodeID, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ events: inout Events, from former: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let items = events.items
         events = Events(overflowedAt: events.overflowedAt)

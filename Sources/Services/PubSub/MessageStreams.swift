@@ -13,7 +13,7 @@ struct MessageStreams {
         var messages: ArraySlice<PublishedMessage> = []
         var bytes = 0
         /// The reason why the stream has missed messages, and gets no more.
-        var failure: Failure?
+        var failure: GrepvineFailure?
         var poll: (request: RequestID, deadline: Instant)?
     }
 
@@ -33,7 +33,7 @@ struct MessageStreams {
 
     /// Returns the number of a new stream; nil if the session has too many names.
     mutating func open(
-        _ names: [String], for session: UInt64, scope: KeyScope?, _ context: inout NodeContext
+        _ names: [String], for session: UInt64, scope: KeyScope?, _ context: NodeContext
     ) -> UInt32? {
         let size = names.reduce(512) { $0 + $1.utf8.count + 192 }
         guard nameBytes[session, default: 0] + size <= Self.maxNameBytes else { return nil }
@@ -56,10 +56,10 @@ struct MessageStreams {
         streams[number]?.session == session
     }
 
-    mutating func close(_ number: UInt32, _ context: inout NodeContext) {
+    mutating func close(_ number: UInt32, _ context: NodeContext) {
         streams[number]?.messages = []
         streams[number]?.bytes = 0
-        answerPoll(of: number, &context)
+        answerPoll(of: number, context)
         guard let stream = streams.removeValue(forKey: number) else { return }
         let rest = nameBytes[stream.session, default: 0] - stream.nameBytes
         nameBytes[stream.session] = rest > 0 ? rest : nil
@@ -68,7 +68,7 @@ struct MessageStreams {
 
     /// Keeps a message for a subscriber. Returns false if that is not a stream.
     mutating func add(
-        _ message: PublishedMessage, for subscriber: UInt64, _ context: inout NodeContext
+        _ message: PublishedMessage, for subscriber: UInt64, _ context: NodeContext
     )
         -> Bool
     {
@@ -86,14 +86,14 @@ struct MessageStreams {
         streams[number]?.bytes += message.footprint
         guard streams[number]?.bytes ?? 0 <= Self.maxBytes else {
             let text = "the subscriber has fallen behind by \(Self.maxBytes) bytes of messages"
-            return fail(subscriber, with: Failure(.overloaded, text), &context)
+            return fail(subscriber, with: GrepvineFailure(.overloaded, text), context)
         }
-        answerPoll(of: number, &context)
+        answerPoll(of: number, context)
         return true
     }
 
     /// Drops a subscriber's messages, and fails its polls. Returns false if that is not a stream.
-    mutating func fail(_ subscriber: UInt64, with failure: Failure, _ context: inout NodeContext)
+    mutating func fail(_ subscriber: UInt64, with failure: GrepvineFailure, _ context: NodeContext)
         -> Bool
     {
         guard let number = UInt32(exactly: .max - subscriber), streams[number] != nil else {
@@ -102,27 +102,27 @@ struct MessageStreams {
         streams[number]?.messages = []
         streams[number]?.bytes = 0
         streams[number]?.failure = failure
-        answerPoll(of: number, &context)
+        answerPoll(of: number, context)
         return true
     }
 
-    mutating func poll(_ number: UInt32, _ request: RequestID, _ context: inout NodeContext) {
-        answerPoll(of: number, &context)
+    mutating func poll(_ number: UInt32, _ request: RequestID, _ context: NodeContext) {
+        answerPoll(of: number, context)
         streams[number]?.poll = (request, context.now.instant + SubscriptionRequest.maxWait)
         if streams[number].map({ $0.bytes > 0 || $0.failure != nil }) == true {
-            answerPoll(of: number, &context)
+            answerPoll(of: number, context)
         }
     }
 
-    mutating func expirePolls(_ context: inout NodeContext) {
+    mutating func expirePolls(_ context: NodeContext) {
         let now = context.now.instant
         for number in streams.filter({ $1.poll?.deadline ?? .distantFuture <= now }).keys.sorted() {
-            answerPoll(of: number, &context)
+            answerPoll(of: number, context)
         }
     }
 
     /// Replies to the stream's poll if there is one, and counts the messages that stay.
-    private mutating func answerPoll(of number: UInt32, _ context: inout NodeContext) {
+    private mutating func answerPoll(of number: UInt32, _ context: NodeContext) {
         guard var stream = streams.removeValue(forKey: number) else { return }
         if let request = stream.poll.take()?.request {
             var (replies, size): ([CommandReply], Int) = ([], 0)

@@ -59,14 +59,14 @@ package struct PubSub {
     /// - Parameter request: The request that gets the number of receivers; nil if no reply is
     ///   needed.
     package mutating func publish(
-        _ payload: [UInt8], to channel: [UInt8], _ request: RequestID?, _ context: inout NodeContext
+        _ payload: [UInt8], to channel: [UInt8], _ request: RequestID?, _ context: NodeContext
     ) {
-        publish(Publication(channel: channel, payload: payload, request: request), &context)
+        publish(Publication(channel: channel, payload: payload, request: request), context)
     }
 
-    mutating func publish(_ message: Publication, _ context: inout NodeContext) {
+    mutating func publish(_ message: Publication, _ context: NodeContext) {
         if backlog.isEmpty, heldUntil == nil {
-            guard mustYield(context) else { return send(message, &context) }
+            guard mustYield(context) else { return send(message, context) }
             context.postpone(.publicationsDue)
         }
         backlog.append(message)
@@ -74,10 +74,10 @@ package struct PubSub {
     }
 
     /// Publishes as much of the backlog as one turn allows.
-    package mutating func resume(_ context: inout NodeContext) {
+    package mutating func resume(_ context: NodeContext) {
         guard heldUntil == nil else { return }
         while let message = backlog.popFirst() {
-            send(message, &context)
+            send(message, context)
             if !backlog.isEmpty, mustYield(context) { return context.postpone(.publicationsDue) }
         }
         (backlog, backlogBytes) = ([], 0)
@@ -85,26 +85,26 @@ package struct PubSub {
 
     /// Delays messages for up to two seconds, until the node has connected to the running members.
     /// They would otherwise miss the first messages, and disconnect their subscribers.
-    package mutating func holdMessagesWhileConnecting(_ context: borrowing NodeContext) {
+    package mutating func holdMessagesWhileConnecting(_ context: NodeContext) {
         if !isConnectedToMembers(context) { heldUntil = context.now.instant + .seconds(2) }
     }
 
-    private func isConnectedToMembers(_ context: borrowing NodeContext) -> Bool {
+    private func isConnectedToMembers(_ context: NodeContext) -> Bool {
         context.topology?.members.allSatisfy {
             context.isReachable($0.id) || context.gossip.member($0.id)?.liveness.isLive == false
         } == true
     }
 
     /// Patterns take time even if they do not match, and then leave no effects.
-    private func mustYield(_ context: borrowing NodeContext) -> Bool {
+    private func mustYield(_ context: NodeContext) -> Bool {
         if context.hasManyEffects { return true }
         guard subscriptions.patternCount > 100 else { return false }
         return context.slice.isOver
     }
 
-    private mutating func send(_ message: Publication, _ context: inout NodeContext) {
+    private mutating func send(_ message: Publication, _ context: NodeContext) {
         let (channel, payload, request) = (message.channel, message.payload, message.request)
-        let count = deliverLocally(payload, on: channel, &context)
+        let count = deliverLocally(payload, on: channel, context)
         if message.isLocal { return }
         let requestID = context.nextID()
         publications.countMessage(request: requestID)
@@ -127,7 +127,7 @@ package struct PubSub {
     }
 
     /// Whether PUBLISH can reply. It waits for a distant peer only to tell 0 receivers from some.
-    private func isCounted(_ publish: PendingPublish, _ context: borrowing NodeContext) -> Bool {
+    private func isCounted(_ publish: PendingPublish, _ context: NodeContext) -> Bool {
         publish.waiting.allSatisfy { peer in
             context.peers.position(of: peer).map { context.peers.all[$0].isDistant } == true
                 && (publish.receivers > 0 || context.now.instant < emptyUntil[peer] ?? .start)
@@ -136,39 +136,39 @@ package struct PubSub {
 
     /// The nodes that may have subscribers. They include nodes outside the topology, because a
     /// node serves clients before it has joined and after it has left.
-    private func reachablePeers(_ context: borrowing NodeContext) -> [NodeID] {
+    private func reachablePeers(_ context: NodeContext) -> [NodeID] {
         context.peers.all.filter(\.isReachable).map(\.id)
     }
 
     private mutating func deliverLocally(
-        _ payload: [UInt8], on channel: [UInt8], _ context: inout NodeContext
+        _ payload: [UInt8], on channel: [UInt8], _ context: NodeContext
     ) -> Int {
         let receivers = subscriptions.subscribers(to: channel)
         for (client, pattern) in receivers {
             let message = PublishedMessage(channel: channel, pattern: pattern, payload: payload)
-            if streams.add(message, for: client, &context) { continue }
-            context.effects.append(.message(message, to: client))
+            if streams.add(message, for: client, context) { continue }
+            context.perform(.message(message, to: client))
         }
         return receivers.count
     }
 
-    package mutating func onPublish(
+    package mutating func handlePublish(
         _ message: PublishMessage, _ requestID: UInt64, from peer: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard !publications.hasPassed(message.position, of: peer) else { return }
         if let gap = publications.advance(to: message.position, of: peer, isMessage: true) {
-            disconnectSubscribers(after: gap, &context)
+            disconnectSubscribers(after: gap, context)
         }
-        let count = deliverLocally(message.payload, on: message.channel, &context)
+        let count = deliverLocally(message.payload, on: message.channel, context)
         var reply = PublishReplyMessage(count)
         reply.hasSubscribers = !subscriptions.isEmpty
         _ = context.send(reply, requestID, to: peer)
     }
 
-    package mutating func onPublishReply(
+    package mutating func handlePublishReply(
         _ message: PublishReplyMessage, _ requestID: UInt64, from peer: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         publications.recordReply(to: requestID, from: peer)
         emptyUntil[peer] = message.hasSubscribers ? nil : context.now.instant + .seconds(1)
@@ -176,54 +176,54 @@ package struct PubSub {
         pendingPublishes[requestID]?.receivers += message.count
         guard let pending = pendingPublishes[requestID], isCounted(pending, context) else { return }
         pendingPublishes[requestID]?.waiting = []
-        finish(requestID, &context)
+        finish(requestID, context)
     }
 
     /// Replies to a pending PUBLISH or PUBSUB command, once all peers have replied or the timer has
     /// fired.
-    package mutating func finish(_ requestID: UInt64, _ context: inout NodeContext) {
+    package mutating func finish(_ requestID: UInt64, _ context: NodeContext) {
         if let poll = pendingQueries.removeValue(forKey: requestID) {
             for peer in poll.waiting.sorted() { context.recordTimeout(of: peer) }
-            return poll.finish(&context)
+            return poll.finish(context)
         }
         guard let pending = pendingPublishes.removeValue(forKey: requestID) else { return }
         for peer in pending.waiting.sorted() { context.recordTimeout(of: peer) }
         context.reply(.atomic(.count(pending.receivers), .zero), to: pending.request)
     }
 
-    package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
+    package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
         subscriptions.removeAll(of: session)
-        for number in streams.numbers(of: session) { close(stream: number, &context) }
+        for number in streams.numbers(of: session) { close(stream: number, context) }
     }
 
     /// Stops waiting for a disconnected peer, whose subscribers are then not counted.
-    package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
         emptyUntil[peer] = nil
         for id in pendingPublishes.keys.sorted() {
-            onPublishReply(PublishReplyMessage(0), id, from: peer, &context)
+            handlePublishReply(PublishReplyMessage(0), id, from: peer, context)
         }
         publications.linkDown(peer)
         for id in pendingQueries.keys.sorted() {
-            onSubscribersReply(SubscribersReplyMessage([:]), id, from: peer, &context)
+            handleSubscribersReply(SubscribersReplyMessage([:]), id, from: peer, context)
         }
     }
 
     /// Answers PUBSUB. In cluster mode it covers only this node, because clients ask every node.
     package mutating func pollSubscribers(
-        _ query: SubscribersQuery, _ request: RequestID, _ context: inout NodeContext
+        _ query: SubscribersQuery, _ request: RequestID, _ context: NodeContext
     ) {
         guard context.configuration.respMode == .cluster else {
-            return pollSubscribers(query, for: .client(request), &context)
+            return pollSubscribers(query, for: .client(request), context)
         }
         let local = PendingSubscribersQuery(
             requester: .client(request), query: query, waiting: [],
             counts: subscriptions.counts(query))
-        local.finish(&context)
+        local.finish(context)
     }
 
     package mutating func pollSubscribers(
         _ query: SubscribersQuery, for requester: PendingSubscribersQuery.Requester,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         let requestID = context.nextID()
         let message = SubscribersMessage(query)
@@ -234,27 +234,27 @@ package struct PubSub {
             requester: requester, query: query, waiting: Set(peers),
             counts: subscriptions.counts(query))
         guard !peers.isEmpty, pendingQueries.count < context.limits.maxPendingOperations else {
-            return poll.finish(&context)
+            return poll.finish(context)
         }
         pendingQueries[requestID] = poll
         context.timers.add(.pubSub(requestID), due: context.now.instant + context.timeouts.retry)
     }
 
-    package func onSubscribers(
+    package func handleSubscribers(
         _ message: SubscribersMessage, _ requestID: UInt64, from peer: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         let reply = SubscribersReplyMessage(subscriptions.counts(message.query))
         _ = context.send(reply, requestID, to: peer)
     }
 
-    package mutating func onSubscribersReply(
+    package mutating func handleSubscribersReply(
         _ message: SubscribersReplyMessage, _ requestID: UInt64, from peer: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard pendingQueries[requestID]?.waiting.remove(peer) != nil else { return }
         pendingQueries[requestID]?.counts.merge(message.counts, uniquingKeysWith: +)
-        if pendingQueries[requestID]?.waiting.isEmpty == true { finish(requestID, &context) }
+        if pendingQueries[requestID]?.waiting.isEmpty == true { finish(requestID, context) }
     }
 }
 
@@ -262,39 +262,40 @@ package struct PubSub {
 extension PubSub {
     package mutating func handle(
         _ request: SubscriptionRequest, _ permissions: Permissions, _ id: RequestID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         switch request {
         case .open(let names, let arePatterns):
             let limit = TransactionContext.maxChannelLength
             guard !names.isEmpty, names.allSatisfy({ $0.utf8.count <= limit }) else {
                 let text = "a subscription needs names, of at most \(limit) bytes each"
-                return context.reply(.failure(Failure(.badRequest, text)), to: id)
+                return context.reply(.failure(GrepvineFailure(.badRequest, text)), to: id)
             }
             let scope = permissions.scope(for: arePatterns ? .patternSubscribe : .subscribe)
-            guard let number = streams.open(names, for: id.session, scope: scope, &context) else {
+            guard let number = streams.open(names, for: id.session, scope: scope, context) else {
                 let text = "subscriptions exceed the limit of \(MessageStreams.maxNameBytes) bytes"
-                return context.reply(.failure(Failure(.overloaded, text)), to: id)
+                return context.reply(.failure(GrepvineFailure(.overloaded, text)), to: id)
             }
             for name in names {
                 subscribe(
                     MessageStreams.subscriber(number), to: arePatterns ? .pattern : .channel,
-                    Array(name.utf8), &context, &replica)
+                    Array(name.utf8), context, replica)
             }
             context.reply(.atomic(.integer(Int64(number)), .zero), to: id)
         case .next(let number) where streams.isOpen(number, for: id.session):
-            streams.poll(number, id, &context)
+            streams.poll(number, id, context)
         case .close(let number) where streams.isOpen(number, for: id.session):
-            close(stream: number, &context)
+            close(stream: number, context)
             context.reply(.atomic(.ok, .zero), to: id)
         case .next, .close:
-            context.reply(.failure(Failure(.unknownStream, "the subscription has ended")), to: id)
+            context.reply(
+                .failure(GrepvineFailure(.unknownStream, "the subscription has ended")), to: id)
         }
     }
 
-    private mutating func close(stream number: UInt32, _ context: inout NodeContext) {
+    private mutating func close(stream number: UInt32, _ context: NodeContext) {
         subscriptions.removeAll(of: MessageStreams.subscriber(number))
-        streams.close(number, &context)
+        streams.close(number, context)
     }
 
 }
@@ -303,54 +304,54 @@ extension PubSub {
 /// clients have, and two-level caches drop their local copies on it.
 extension PubSub {
     /// Called every 100 ms.
-    package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        streams.expirePolls(&context)
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        streams.expirePolls(context)
         if let heldUntil, heldUntil <= context.now.instant || isConnectedToMembers(context) {
             self.heldUntil = nil
-            resume(&context)
+            resume(context)
         }
-        if publications.detectAbsence(context) { disconnectSubscribers(after: .messages, &context) }
+        if publications.detectAbsence(context) { disconnectSubscribers(after: .messages, context) }
         guard wantedKeyEvents > .none else { return }
-        publishKeyEvents(&context, replica)
-        updateFilter(context, &replica)
+        publishKeyEvents(context, replica)
+        updateFilter(context, replica)
     }
 
     /// Tells a peer how many messages it should have, and which keyspace events this node's
     /// subscribers need. Must be called when the peer connects, and then periodically.
-    package func sendStatus(to peer: NodeID, _ context: inout NodeContext) {
+    package func sendStatus(to peer: NodeID, _ context: NodeContext) {
         let filter = context.configuration.respMode == .proxy ? subscriptions.keyEventFilter : .none
         guard filter > .none || publications.needsStatus(peer) else { return }
         _ = context.send(
             PubSubStatusMessage(position: publications.sent, filter: filter), 0, to: peer)
     }
 
-    package mutating func onStatus(
-        _ status: PubSubStatusMessage, from peer: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+    package mutating func handleStatus(
+        _ status: PubSubStatusMessage, from peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         if let gap = publications.advance(to: status.position, of: peer, isMessage: false) {
-            disconnectSubscribers(after: gap, &context)
+            disconnectSubscribers(after: gap, context)
         }
         guard status.filter > .none else { return }
         peerInterestUntil = context.now.instant + Self.interestTTL
         if status.filter >= .writes { peerWriteInterestUntil = peerInterestUntil }
-        updateFilter(context, &replica)
+        updateFilter(context, replica)
     }
 
     private mutating func disconnectSubscribers(
-        after gap: PublicationStreams.Gap, _ context: inout NodeContext
+        after gap: PublicationStreams.Gap, _ context: NodeContext
     ) {
         let subscribers = subscriptions.subscribers(onlyToKeyEvents: gap == .keyEvents)
         guard !subscribers.isEmpty else { return }
         let missed = gap == .messages ? "messages from another node" : "keyspace notifications"
-        let failure = Failure(.disconnected, "the subscriber may have missed \(missed)")
+        let failure = GrepvineFailure(.disconnected, "the subscriber may have missed \(missed)")
         context.warn(
             "subscribers-disconnected",
             ["subscribers": .count(subscribers.count), "missed": .text(missed)])
         for subscriber in subscribers {
             subscriptions.removeAll(of: subscriber)
-            if streams.fail(subscriber, with: failure, &context) { continue }
-            context.effects.append(.closeSubscriber(subscriber))
+            if streams.fail(subscriber, with: failure, context) { continue }
+            context.perform(.closeSubscriber(subscriber))
         }
     }
 }
@@ -364,17 +365,17 @@ extension PubSub {
 
     package mutating func subscribe(
         _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8],
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let before = subscriptions.keyEventFilter
         subscriptions.add(kind, name, of: client)
         guard subscriptions.keyEventFilter > before else { return }
-        updateFilter(context, &replica)
-        for peer in reachablePeers(context) { sendStatus(to: peer, &context) }
+        updateFilter(context, replica)
+        for peer in reachablePeers(context) { sendStatus(to: peer, context) }
     }
 
     private mutating func updateFilter(
-        _ context: borrowing NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let now = context.now.instant
         let others: KeyChangeBuffer.Filter =
@@ -386,8 +387,8 @@ extension PubSub {
 
     /// Keeps the changes that subscribers need.
     package mutating func collect(
-        _ batch: KeyChangeBuffer.Batch, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ batch: KeyChangeBuffer.Batch, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard wantedKeyEvents > .none else { return }
         if batch.droppedCount > 0 {
@@ -395,7 +396,7 @@ extension PubSub {
         }
         for change in batch.changes where change.kind.name != nil {
             if case .written = change.kind, wantedKeyEvents < .writes { continue }
-            if keyEvents.isFull, !isBacklogged { publishKeyEvents(&context, replica) }
+            if keyEvents.isFull, !isBacklogged { publishKeyEvents(context, replica) }
             keyEvents.add(change, context, replica)
         }
     }
@@ -403,21 +404,21 @@ extension PubSub {
     /// Publishes the keyspace events of the partitions in which Redis Cluster clients see this node
     /// as the master.
     package mutating func publishKeyEvents(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         keyEvents.review(context, replica)
         for change in isBacklogged ? [] : keyEvents.takeChanges() {
             if let name = change.kind.name {
-                publishKeyEvent(for: change.key.bytes, name, &context)
+                publishKeyEvent(for: change.key.bytes, name, context)
             }
         }
         guard keyEvents.takeLoss() else { return }
         context.metrics.tracking.droppedChanges += 1
         if isWantedByPeer(context) { publications.countKeyEventLoss() }
-        disconnectSubscribers(after: .keyEvents, &context)
+        disconnectSubscribers(after: .keyEvents, context)
     }
 
-    private func isWantedByPeer(_ context: borrowing NodeContext) -> Bool {
+    private func isWantedByPeer(_ context: NodeContext) -> Bool {
         context.now.instant < peerInterestUntil
     }
 
@@ -436,24 +437,24 @@ extension PubSub {
     }
 
     private mutating func publishKeyEvent(
-        for key: [UInt8], _ event: String, _ context: inout NodeContext
+        for key: [UInt8], _ event: String, _ context: NodeContext
     ) {
         let database = DatabaseKeyPrefix.number(of: key)
         guard let name = DatabaseKeyPrefix.name(of: key, in: database) else { return }
         let event = Array(event.utf8)
         let channel = Array("__keyspace@\(database)__:".utf8) + name
         if channel.count <= TransactionContext.maxChannelLength {
-            notify(event, on: channel, &context)
+            notify(event, on: channel, context)
         }
-        notify(name, on: Array("__keyevent@\(database)__:".utf8) + event, &context)
+        notify(name, on: Array("__keyevent@\(database)__:".utf8) + event, context)
     }
 
     /// In cluster mode, a notification leaves the node only if a peer in proxy mode has asked.
     private mutating func notify(
-        _ payload: [UInt8], on channel: [UInt8], _ context: inout NodeContext
+        _ payload: [UInt8], on channel: [UInt8], _ context: NodeContext
     ) {
         let isLocal = context.configuration.respMode != .proxy && !isWantedByPeer(context)
-        publish(Publication(channel: channel, payload: payload, isLocal: isLocal), &context)
+        publish(Publication(channel: channel, payload: payload, isLocal: isLocal), context)
     }
 }
 
@@ -564,11 +565,11 @@ package struct PendingSubscribersQuery {
     var counts: [[UInt8]: Int]
 
     /// Hands the counts to the requester.
-    func finish(_ context: inout NodeContext) {
+    func finish(_ context: NodeContext) {
         switch requester {
         case .client(let request): context.reply(.atomic(reply, .zero), to: request)
         case .transaction(let id):
-            context.events.append(.subscribersPolled(query, counts, transaction: id))
+            context.emit(.subscribersPolled(query, counts, transaction: id))
         }
     }
 

@@ -73,7 +73,7 @@ struct PublicationStreams {
 
     /// Returns whether running peers may have published messages that cannot reach this node. Their
     /// numbers may show a gap much later, or never if they restart. Must be called periodically.
-    mutating func detectAbsence(_ context: borrowing NodeContext) -> Bool {
+    mutating func detectAbsence(_ context: NodeContext) -> Bool {
         let now = context.now.instant
         let wasPaused = checkedAt.map { now - $0 > Self.maxSilence } ?? false
         checkedAt = now
@@ -88,7 +88,7 @@ struct PublicationStreams {
     }
 
     /// Whether this node hears nothing from a majority, or from a member that gossip finds alive.
-    private func isCutOff(_ context: borrowing NodeContext) -> Bool {
+    private func isCutOff(_ context: NodeContext) -> Bool {
         let members = context.topology?.members ?? []
         let limit = Self.maxSilence + context.gossip.gracePeriod
         let silent = members.filter { context.timeSinceLastFrame(from: $0.id) > limit }
@@ -101,7 +101,7 @@ struct PublicationStreams {
 
     /// Whether a member fell silent on an open connection, and was removed or restarted before it
     /// was heard again. Unlike one whose process has ended, it may have kept publishing.
-    private mutating func detectLostPeer(_ context: borrowing NodeContext) -> Bool {
+    private mutating func detectLostPeer(_ context: NodeContext) -> Bool {
         var isLost = false
         let limit = Self.maxSilence / 2 + context.gossip.gracePeriod
         for (member, bootEpoch) in unheard {

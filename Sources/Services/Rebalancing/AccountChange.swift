@@ -22,7 +22,7 @@ package struct AccountChange: Hashable {
     /// been behind (rule U3).
     var author: Author?
     /// When the change was requested. Tokens that expired a week earlier are deleted.
-    var time: WallTime
+    var time: GrepvineTime
 
     struct Author: Hashable {
         let name: String
@@ -35,7 +35,9 @@ package struct AccountChange: Hashable {
     static let maxTotalSize = 1 << 20
 
     /// Returns the accounts after the change, which has the settings version `version`.
-    func applied(to stored: [String: String], version: UInt64) throws(Failure) -> [String: String] {
+    func applied(to stored: [String: String], version: UInt64) throws(GrepvineFailure) -> [String:
+        String]
+    {
         if let author, stored[author.name] != author.encoded {
             throw ClusterView.refusal(
                 "the rights of user \(author.name) changed meanwhile", .permissionDenied)
@@ -69,10 +71,10 @@ package struct AccountChange: Hashable {
         return accounts
     }
 
-    private static func apply(_ step: Step, to user: inout Account) throws(Failure) {
+    private static func apply(_ step: Step, to user: inout Account) throws(GrepvineFailure) {
         switch step {
         case .rule(let rule):
-            do { try user.apply(rule) { _ in true } } catch { throw Failure(error) }
+            do { try user.apply(rule) { _ in true } } catch { throw GrepvineFailure(error) }
         case .addPassword(let new, let known):
             user.acceptsAnyPassword = false
             guard !user.passwords.contains(where: (known + [new]).contains) else { return }
@@ -82,13 +84,13 @@ package struct AccountChange: Hashable {
             user.passwords.append(new)
         case .removePassword(let hashes):
             guard user.passwords.contains(where: hashes.contains) else {
-                throw Failure(RuleError("<", "The user does not have this password"))
+                throw GrepvineFailure(RuleError("<", "The user does not have this password"))
             }
             user.passwords.removeAll(where: hashes.contains)
         }
     }
 
-    private static func checkSize(of accounts: [String: String]) throws(Failure) {
+    private static func checkSize(of accounts: [String: String]) throws(GrepvineFailure) {
         let sizes = accounts.values.map(\.utf8.count)
         guard sizes.allSatisfy({ $0 <= maxAccountSize }) else {
             throw ClusterView.refusal(
@@ -102,13 +104,13 @@ package struct AccountChange: Hashable {
     }
 }
 
-extension Failure {
+extension GrepvineFailure {
     init(_ error: RuleError) { self.init(.badRequest, error.description) }
 }
 
 extension ClusterView {
     /// Returns the topology with the changed accounts; nil if they are the same.
-    func topology(after change: AccountChange) throws(Failure) -> Topology? {
+    func topology(after change: AccountChange) throws(GrepvineFailure) -> Topology? {
         var draft = TopologyDraft(topology)
         draft.settings = nextSettings
         draft.settings.accounts = try change.applied(

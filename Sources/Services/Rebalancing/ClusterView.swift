@@ -32,8 +32,7 @@ package struct ClusterView {
 
     init(_ topology: Topology) { self.topology = topology }
 
-    init(_ topology: Topology, reports: [NodeID: RebalanceReport], _ context: borrowing NodeContext)
-    {
+    init(_ topology: Topology, reports: [NodeID: RebalanceReport], _ context: NodeContext) {
         (self.topology, self.reports) = (topology, reports)
         plantedBugs = context.configuration.plantedBugs
         isDisposable = context.areMembersDisposable
@@ -220,7 +219,7 @@ extension ClusterView {
     /// outranks any that the lost members have decided without telling the others.
     static let forcedEpochGap: UInt64 = 1000
 
-    func removing(_ ids: [NodeID], force: Bool) throws(Failure) -> Topology {
+    func removing(_ ids: [NodeID], force: Bool) throws(GrepvineFailure) -> Topology {
         let live = ids.filter { downFor[$0] == nil }
         guard live.isEmpty else {
             throw Self.refusal(
@@ -324,7 +323,7 @@ extension ClusterView {
         }
     }
 
-    private func requireOtherCopies(without removed: Set<NodeID>) throws(Failure) {
+    private func requireOtherCopies(without removed: Set<NodeID>) throws(GrepvineFailure) {
         let atRisk = partitionsAtRisk(without: removed)
         guard !atRisk.isEmpty else { return }
         let lost = atRisk.count { intactOwners(of: $0, without: removed) == 0 }
@@ -340,7 +339,7 @@ extension ClusterView {
             .dataLoss)
     }
 
-    private func bypassingCouncil(_ draft: TopologyDraft) throws(Failure) -> Topology {
+    private func bypassingCouncil(_ draft: TopologyDraft) throws(GrepvineFailure) -> Topology {
         let unsure = draft.members.map(\.id).filter {
             !reachable.contains($0) || reports[$0]?.epoch != topology.epoch
         }

@@ -13,17 +13,17 @@ package struct Rebalancer {
         case topology(TopologyChange, RequestID)
         case accounts(AccountChange, id: UInt64)
 
-        fileprivate func topology(in view: ClusterView) throws(Failure) -> Topology? {
+        fileprivate func topology(in view: ClusterView) throws(GrepvineFailure) -> Topology? {
             switch self {
             case .topology(let change, _): try view.topology(after: change)
             case .accounts(let change, _): try view.topology(after: change)
             }
         }
 
-        fileprivate func finish(_ response: Response, _ context: inout NodeContext) {
+        fileprivate func finish(_ response: Response, _ context: NodeContext) {
             switch self {
             case .topology(_, let request): context.reply(response, to: request)
-            case .accounts(_, let id): context.events.append(.accountChangeDecided(id, response))
+            case .accounts(_, let id): context.emit(.accountChangeDecided(id, response))
             }
         }
     }
@@ -45,7 +45,7 @@ package struct Rebalancer {
     /// No automatic change is planned before this time, after one was refused.
     private var nextAutomaticChange = Instant.start
     /// The kinds of refusal that were logged since the last plan began.
-    private var loggedRefusals: Set<Failure.Code> = []
+    private var loggedRefusals: Set<GrepvineFailure.Code> = []
     private var autoRemoval = AutoRemovalTimer()
     /// Whether the latest result of `nextTopology` removes members that may still be running.
     package private(set) var awaitsLeases = false
@@ -75,7 +75,7 @@ package struct Rebalancer {
     package var hasLeft: Bool { leftAt != nil }
 
     /// Whether this node has left the cluster and has served its clients for long enough.
-    package func mayShutDown(hasGreps: Bool, _ context: borrowing NodeContext) -> Bool {
+    package func mayShutDown(hasGreps: Bool, _ context: NodeContext) -> Bool {
         let (now, grepTimeout) = (context.now.instant, context.timeouts.grep)
         guard let leftAt, leftAt + Self.lingerTime <= now else { return false }
         // A grep stream cannot continue on another node.
@@ -83,7 +83,7 @@ package struct Rebalancer {
     }
 
     /// Updates `isServingClients`. `lastServed` is when this node last served as a replica.
-    package mutating func measureLoad(lastServed: Instant?, _ context: inout NodeContext) {
+    package mutating func measureLoad(lastServed: Instant?, _ context: NodeContext) {
         let served =
             context.metrics.reads.hits &+ context.metrics.reads.misses &+ context.metrics.writes
             &+ context.metrics.atomicCommands
@@ -94,12 +94,12 @@ package struct Rebalancer {
     }
 
     /// Schedules `wake`, so that a burst of progress is handled once.
-    package mutating func scheduleWake(_ context: borrowing NodeContext) {
+    package mutating func scheduleWake(_ context: NodeContext) {
         nextWake = min(nextWake, max(context.now.instant, lastWake + Self.minReportInterval))
     }
 
     /// Records this node's report, and sends it to the peers if they need it.
-    package mutating func wake(reporting report: RebalanceReport, _ context: inout NodeContext) {
+    package mutating func wake(reporting report: RebalanceReport, _ context: NodeContext) {
         let now = context.now.instant
         (lastWake, nextWake, reports[context.id]) = (now, .distantFuture, report)
         var unchanged = sent.report
@@ -127,13 +127,13 @@ package struct Rebalancer {
     }
 
     /// Sends the latest report to a peer, which may have restarted since it announced its stop.
-    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
         reports[peer]?.flags.remove(.isStopping)
         _ = context.send(sent.report, 0, to: peer)
     }
 
     package mutating func record(
-        _ report: RebalanceReport, of node: NodeID, _ context: inout NodeContext
+        _ report: RebalanceReport, of node: NodeID, _ context: NodeContext
     ) {
         guard let peer = context.peers.position(of: node) else { return }
         reports[node] = report
@@ -148,23 +148,22 @@ package struct Rebalancer {
         reports[peer]?.flags.subtract([.wantsToJoin, .isReceiving])
     }
 
-    package func view(_ context: borrowing NodeContext) -> ClusterView? {
+    package func view(_ context: NodeContext) -> ClusterView? {
         guard let topology = context.topology else { return nil }
         return ClusterView(topology, reports: reports, context)
     }
 
     /// Queues a change. The reply is the topology that starts it, or a failure.
-    package mutating func submit(_ change: Change, _ context: inout NodeContext) {
+    package mutating func submit(_ change: Change, _ context: NodeContext) {
         guard changes.count < Self.maxPendingChanges else {
             let failure = ClusterView.refusal("too many changes are pending", .overloaded)
-            return change.finish(.failure(failure), &context)
+            return change.finish(.failure(failure), context)
         }
         let deadline = context.now.instant + context.timeouts.operation
         changes.append(PendingChange(change: change, deadline: deadline))
     }
 
-    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: inout NodeContext)
-    {
+    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: NodeContext) {
         let oldestJoint = new.rebalance.moves.keys.map(new.changedAt).min() ?? new.epoch
         adoptions =
             adoptions.filter { $0.epoch >= oldestJoint } + [(new.epoch, context.now.instant)]
@@ -174,7 +173,7 @@ package struct Rebalancer {
         }
         if new.member(context.id) == nil { leftAt = leftAt ?? context.now.instant }
         if let first = changes.first, first.proposal?.digest == new.digest {
-            changes.removeFirst().change.finish(.topology(new), &context)
+            changes.removeFirst().change.finish(.topology(new), context)
         }
         if let plan = new.plan, plan.epoch != old?.plan?.epoch {
             loggedRefusals = []
@@ -188,7 +187,7 @@ package struct Rebalancer {
     }
 
     /// Must be called periodically.
-    package mutating func tick(_ context: inout NodeContext) {
+    package mutating func tick(_ context: NodeContext) {
         let isPossible =
             context.configuration.rebalance.autoRemoveAfter.duration(
                 isDisposable: context.areMembersDisposable) != nil
@@ -197,45 +196,45 @@ package struct Rebalancer {
             isRemovalPossible: isPossible
                 || context.configuration.plantedBugs.contains(.countedIsolation),
             at: context.now.instant, maxInterval: context.timeouts.operation)
-        expireChanges(&context)
+        expireChanges(context)
     }
 
     /// Fails the changes on which the council has not decided in time.
-    private mutating func expireChanges(_ context: inout NodeContext) {
+    private mutating func expireChanges(_ context: NodeContext) {
         while let first = changes.first, first.deadline <= context.now.instant {
             let reason = "timed out waiting for the council to decide on the next topology"
             let failure =
                 first.proposal == nil
                 ? ClusterView.refusal(reason, .timedOut)
-                : Failure(
+                : GrepvineFailure(
                     .timedOut, reason + "; the change may still take effect", isDefinite: false)
-            changes.removeFirst().change.finish(.failure(failure), &context)
+            changes.removeFirst().change.finish(.failure(failure), context)
         }
     }
 
     /// Returns the topology to propose, if there is one.
-    package mutating func nextTopology(_ context: inout NodeContext) -> Topology? {
+    package mutating func nextTopology(_ context: NodeContext) -> Topology? {
         awaitsLeases = false
         guard let topology = context.topology else { return nil }
         let successors = topology.council + topology.members.map(\.id)
         let isFirst = !hasLeft && successors.first { context.isReachable($0) } == context.id
         guard isFirst || !changes.isEmpty else { return nil }
         let view = ClusterView(topology, reports: reports, context)
-        if let requested = requestedTopology(view, &context) { return requested }
+        if let requested = requestedTopology(view, context) { return requested }
         guard isFirst else { return nil }
         guard view.hasCouncilMajority else {
-            return view.mayBypassCouncil ? automaticTopology(view, &context) : nil
+            return view.mayBypassCouncil ? automaticTopology(view, context) : nil
         }
-        return view.topologyWithFirstSettings ?? automaticTopology(view, &context)
-            ?? nextTopology(ofPlanIn: view, &context)
+        return view.topologyWithFirstSettings ?? automaticTopology(view, context)
+            ?? nextTopology(ofPlanIn: view, context)
     }
 
-    private mutating func requestedTopology(_ view: ClusterView, _ context: inout NodeContext)
+    private mutating func requestedTopology(_ view: ClusterView, _ context: NodeContext)
         -> Topology?
     {
         while let first = changes.first {
             var response = Response.topology(view.topology)
-            do throws(Failure) {
+            do throws(GrepvineFailure) {
                 if let next = try first.change.topology(in: view) {
                     // Once proposed, the change can only be decided or time out.
                     if first.proposal == nil, next.epoch == view.topology.epoch + 1 {
@@ -249,16 +248,16 @@ package struct Rebalancer {
                 let isDefinite = first.proposal.map { $0.epoch == view.topology.epoch } ?? true
                 let text = "the topology changed meanwhile; the change may have taken effect"
                 response = .failure(
-                    isDefinite ? error : Failure(.conflict, text, isDefinite: false))
+                    isDefinite ? error : GrepvineFailure(.conflict, text, isDefinite: false))
             }
-            changes.removeFirst().change.finish(response, &context)
+            changes.removeFirst().change.finish(response, context)
         }
         return nil
     }
 
     /// Removes members that have been dead for too long, admits the waiting nodes, or drains the
     /// members that are stopping.
-    private mutating func automaticTopology(_ view: ClusterView, _ context: inout NodeContext)
+    private mutating func automaticTopology(_ view: ClusterView, _ context: NodeContext)
         -> Topology?
     {
         let (now, settings) = (context.now.instant, context.configuration.rebalance)
@@ -287,7 +286,7 @@ package struct Rebalancer {
         if !stopping.isEmpty { changes.append(.leave(stopping)) }
         if stopping.count > 1 { changes.append(.leave([stopping[0]])) }
         for change in changes {
-            do throws(Failure) {
+            do throws(GrepvineFailure) {
                 return try view.topology(after: change)
             } catch {
                 nextAutomaticChange = now + .seconds(1)
@@ -299,7 +298,7 @@ package struct Rebalancer {
         return nil
     }
 
-    private mutating func nextTopology(ofPlanIn view: ClusterView, _ context: inout NodeContext)
+    private mutating func nextTopology(ofPlanIn view: ClusterView, _ context: NodeContext)
         -> Topology?
     {
         let (topology, now) = (view.topology, context.now.instant)
@@ -320,7 +319,7 @@ package struct Rebalancer {
 }
 
 extension ClusterView {
-    func requireCouncilMajority() throws(Failure) {
+    func requireCouncilMajority() throws(GrepvineFailure) {
         guard !hasCouncilMajority else { return }
         throw Self.refusal(
             "a change needs a majority of the council (\(names(of: topology.council))), and"
@@ -334,10 +333,10 @@ extension ClusterView {
 extension Rebalancer {
     /// Reports the current topology or, without changing anything, the one that starts `change`.
     package func report(
-        after change: TopologyChange?, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        after change: TopologyChange?, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Response? {
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             guard let view = try currentView(context, replica) else { return nil }
             if let change { return .topologyReport(try view.report(after: change)) }
             var report = view.report(autoJoin: context.configuration.rebalance.autoJoin)
@@ -349,9 +348,9 @@ extension Rebalancer {
     }
 
     package func stopCheck(
-        of names: [String], _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        of names: [String], _ context: NodeContext, _ replica: LocalReplica
     ) -> Response? {
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             guard let view = try currentView(context, replica) else { return nil }
             return .stopCheck(reasons: try view.reasonsNotToStop(names))
         } catch {
@@ -359,11 +358,11 @@ extension Rebalancer {
         }
     }
 
-    private func currentView(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
-        throws(Failure) -> ClusterView?
+    private func currentView(_ context: NodeContext, _ replica: LocalReplica)
+        throws(GrepvineFailure) -> ClusterView?
     {
         guard var view = view(context) else { return nil }
-        guard !hasLeft else { throw Failure(.notReady, "this node has left the cluster") }
+        guard !hasLeft else { throw GrepvineFailure(.notReady, "this node has left the cluster") }
         // A peer's own report shows a restart sooner than gossip does.
         for peer in context.peers.all where view.reachable.contains(peer.id) {
             if !peer.isReportCurrent || peer.report?.isInSync != true {
@@ -375,7 +374,7 @@ extension Rebalancer {
     }
 
     /// The live nodes that belong to no cluster, and have not asked to join this one.
-    private func bystanders(_ view: ClusterView, _ context: borrowing NodeContext)
+    private func bystanders(_ view: ClusterView, _ context: NodeContext)
         -> [TopologyReport.WaitingNode]
     {
         let known = Set((view.topology.members + view.candidates).map(\.id))

@@ -13,7 +13,7 @@ package struct SplitBrainResolver {
     package init() {}
 
     /// Must be called periodically.
-    package mutating func tick(_ context: inout NodeContext) {
+    package mutating func tick(_ context: NodeContext) {
         guard let rival = Self.largerCluster(context) else {
             (outrankedSince, problem) = (nil, nil)
             return
@@ -34,12 +34,12 @@ package struct SplitBrainResolver {
             return
         }
         context.log(.warning, "rejoining", ["reason": .text(reason)])
-        context.effects.append(.rejoin(through: rival.map(\.address)))
+        context.perform(.rejoin(through: rival.map(\.address)))
     }
 
     /// The live members of the largest cluster to which the seeds lead, or which is a fork of this
     /// one; nil if none is larger. Of two with one size, that with more epochs is likely the older.
-    private static func largerCluster(_ context: borrowing NodeContext) -> [MemberSnapshot]? {
+    private static func largerCluster(_ context: NodeContext) -> [MemberSnapshot]? {
         guard let own = context.topology?.clusterID else { return nil }
         let live = context.gossip.members.filter(\.liveness.isLive)
         guard live.contains(where: { $0.metadata.clusterID != own }) else { return nil }

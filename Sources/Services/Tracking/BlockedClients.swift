@@ -11,20 +11,20 @@ package import GrepvineReplication
 package struct BlockedClients {
     private struct Client {
         var transaction: Transaction
-        let keys: [Key]
-        let since: WallTime
+        let keys: [GrepvineKey]
+        let since: GrepvineTime
         let deadline: Instant
         /// The line that the client is in at each of its keys; nil until it has found nothing.
         var line: Line.Name?
         var isAttempting = true
         /// The key whose line has started the current attempt, if any.
-        var wokenBy: Key?
+        var wokenBy: GrepvineKey?
         /// The reply in place of waiting any longer, after CLIENT UNBLOCK.
         var interruption: CommandReply?
         var isGone = false
         /// The command that returns what an attempt has taken after the client has gone, and the
         /// time until which it is repeated.
-        var undo: (key: Key, command: AtomicCommand, deadline: Instant)?
+        var undo: (key: GrepvineKey, command: AtomicCommand, deadline: Instant)?
     }
 
     /// The clients of one key that compete for the same data, in order of arrival. If one of them
@@ -50,13 +50,13 @@ package struct BlockedClients {
         var lines: [Line] = []
         /// The cause of the latest wake-up, and how often it has recurred. A replica that holds a
         /// write which no quorum has reports it after every registration.
-        var cause: (version: Version, repeats: Int)?
+        var cause: (version: GrepvineVersion, repeats: Int)?
     }
 
     private var clients: [RequestID: Client] = [:]
-    private var keys: [Key: AwaitedKey] = [:]
+    private var keys: [GrepvineKey: AwaitedKey] = [:]
     /// The keys of which a line may be due.
-    private var dueKeys: Set<Key> = []
+    private var dueKeys: Set<GrepvineKey> = []
     /// The clients whose `undo` the next tick repeats.
     private var failedUndos: [RequestID] = []
     private var nextDue = Instant.distantFuture
@@ -82,19 +82,19 @@ package struct BlockedClients {
 
     /// Starts a command that has a `blockTimeout`.
     package mutating func begin(
-        _ transaction: Transaction, _ request: RequestID, _ context: inout NodeContext
+        _ transaction: Transaction, _ request: RequestID, _ context: NodeContext
     ) {
         let timeout = transaction.blockTimeout ?? .zero
         clients[request] = Client(
             transaction: transaction, keys: transaction.awaitedKeys, since: context.now.wall,
             deadline: timeout == .seconds(Int64.max)
                 ? .distantFuture : context.now.instant + timeout)
-        attempt(request, &context)
+        attempt(request, context)
     }
 
     /// Runs a command on one key at its proposer, in a batch with those of all nodes, and any other
     /// as a transaction.
-    private mutating func attempt(_ request: RequestID, _ context: inout NodeContext) {
+    private mutating func attempt(_ request: RequestID, _ context: NodeContext) {
         guard let transaction = clients[request]?.transaction else { return }
         clients[request]?.isAttempting = true
         context.replies.attempts.insert(request)
@@ -105,7 +105,7 @@ package struct BlockedClients {
         guard keys.count == 1, case .command(let command) = transaction.body,
             TransactionContext.keyPositions(of: command).count == 1,
             transaction.tracking == .none, !transaction.onlyReads
-        else { return context.events.append(.attempt(transaction, request)) }
+        else { return context.emit(.attempt(transaction, request)) }
         if transaction.waitsForZone { context.waitForZone(of: keys[0], beforeReplyingTo: request) }
         context.hotKeys.record(keys[0])
         context.execute(AtomicCommand(attempting: command), on: keys[0], for: .client(request))
@@ -113,10 +113,10 @@ package struct BlockedClients {
 
     package mutating func finishAttempt(
         _ request: RequestID, _ response: Response, _ tracker: inout KeyTracker,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard let client = clients[request] else { return }
-        guard client.undo == nil else { return finishUndo(request, response, &tracker, &context) }
+        guard client.undo == nil else { return finishUndo(request, response, &tracker, context) }
         var result: EmptyResult?
         if case .atomic(let reply, _) = response { result = EmptyResult(reply) }
         clients[request]?.isAttempting = false
@@ -130,27 +130,27 @@ package struct BlockedClients {
             guard client.isGone, case .atomic(let reply, _) = response,
                 case .command(let command) = client.transaction.body,
                 let (key, undo) = AtomicCommand.undoing(command, reply: reply)
-            else { return finish(request, response, &tracker, &context) }
+            else { return finish(request, response, &tracker, context) }
             clients[request]?.undo = (key, undo, context.now.instant + Self.maxUndoTime)
-            return attempt(request, &context)
+            return attempt(request, context)
         }
         clients[request]?.transaction.rewrite(result.command)
         let isOver = client.deadline <= context.now.instant || client.isGone
         let reply = client.interruption ?? (isOver ? .null : nil)
         if let reply {
-            finish(request, .atomic(reply, .zero), &tracker, &context)
+            finish(request, .atomic(reply, .zero), &tracker, context)
         } else {
             nextTimeout = min(nextTimeout, client.deadline)
             if client.line == nil { enterLines(request) }
         }
         for (key, version, exists) in result.keys {
             let state = KeyState(version: version, exists: exists)
-            register(VersionedKey(key: key, state: state), &tracker, &context)
+            register(VersionedKey(key: key, state: state), &tracker, context)
         }
     }
 
     private mutating func finishAttempt(
-        in name: Line.Name?, of key: Key, isSettled: Bool, _ context: borrowing NodeContext
+        in name: Line.Name?, of key: GrepvineKey, isSettled: Bool, _ context: NodeContext
     ) {
         guard let index = keys[key]?.lines.firstIndex(where: { $0.name == name }) else { return }
         keys[key]?.lines[index].attempts -= 1
@@ -161,7 +161,7 @@ package struct BlockedClients {
     /// Repeats the return of an element if it has certainly failed. Otherwise it could be doubled.
     private mutating func finishUndo(
         _ request: RequestID, _ response: Response, _ tracker: inout KeyTracker,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         if case .failure(let failure) = response {
             if failure.isDefinite, clients[request]?.undo?.deadline ?? .start > context.now.instant
@@ -170,12 +170,12 @@ package struct BlockedClients {
             }
             context.warn("element-not-returned", ["reason": .text(failure.code.rawValue)])
         }
-        finish(request, .atomic(.null, .zero), &tracker, &context)
+        finish(request, .atomic(.null, .zero), &tracker, context)
     }
 
     private mutating func finish(
         _ request: RequestID, _ response: Response, _ tracker: inout KeyTracker,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard let client = clients.removeValue(forKey: request) else { return }
         context.reply(response, to: request)
@@ -212,20 +212,20 @@ package struct BlockedClients {
 
     /// Asks for a notice when a key changes, if any client waits for it.
     private mutating func register(
-        _ read: VersionedKey, _ tracker: inout KeyTracker, _ context: inout NodeContext
+        _ read: VersionedKey, _ tracker: inout KeyTracker, _ context: NodeContext
     ) {
         guard let lines = keys[read.key]?.lines else { return }
         var read = read
         read.waitingSince = lines.compactMap { $0.clients.first.flatMap { clients[$0]?.since } }
             .min()
-        guard !tracker.awaitChange(of: read, &context) else { return }
+        guard !tracker.awaitChange(of: read, context) else { return }
         for index in lines.indices {
             schedule(lineAt: index, of: read.key, at: context.now.instant + Self.maxPollInterval)
         }
     }
 
     /// Makes a line due at `time`, unless it is due earlier.
-    private mutating func schedule(lineAt index: Int, of key: Key, at time: Instant) {
+    private mutating func schedule(lineAt index: Int, of key: GrepvineKey, at time: Instant) {
         guard let earlier = keys[key]?.lines[index].dueAt, min(earlier, time) != .distantFuture
         else { return }
         keys[key]?.lines[index].dueAt = min(earlier, time)
@@ -234,7 +234,7 @@ package struct BlockedClients {
     }
 
     /// Starts the attempts that are due, and ends the waits that have timed out.
-    package mutating func wake(_ tracker: inout KeyTracker, _ context: inout NodeContext) {
+    package mutating func wake(_ tracker: inout KeyTracker, _ context: NodeContext) {
         let now = context.now.instant
         for wakeUp in tracker.takeWakeUps() { handle(wakeUp, context) }
         if nextDue <= now {
@@ -242,7 +242,7 @@ package struct BlockedClients {
             (dueKeys, nextDue) = ([], .distantFuture)
             for key in due {
                 for index in keys[key]?.lines.indices ?? 0..<0 {
-                    advance(lineAt: index, of: key, &context)
+                    advance(lineAt: index, of: key, context)
                 }
             }
         }
@@ -253,13 +253,13 @@ package struct BlockedClients {
         }
         nextTimeout = max(next, now + Self.timeoutResolution)
         for request in requests(where: { $1.deadline <= now && !$1.isAttempting }) {
-            finish(request, .atomic(.null, .zero), &tracker, &context)
+            finish(request, .atomic(.null, .zero), &tracker, context)
         }
     }
 
     /// Schedules the lines of a key that has changed. The nodes take turns in the order in which
     /// their first clients began to wait, or the one nearest to the key would get every element.
-    private mutating func handle(_ wakeUp: WakeUp, _ context: borrowing NodeContext) {
+    private mutating func handle(_ wakeUp: WakeUp, _ context: NodeContext) {
         guard let awaited = keys[wakeUp.key] else { return }
         let repeats = awaited.cause.map { $0.version == wakeUp.cause ? $0.repeats + 1 : 0 } ?? 0
         keys[wakeUp.key]?.cause = (wakeUp.cause, repeats)
@@ -274,7 +274,7 @@ package struct BlockedClients {
 
     /// Lets the first clients of a line try again if it is due. A client whose attempt is already
     /// running is left to register its own result.
-    private mutating func advance(lineAt index: Int, of key: Key, _ context: inout NodeContext) {
+    private mutating func advance(lineAt index: Int, of key: GrepvineKey, _ context: NodeContext) {
         // The end of an attempt schedules the line again.
         guard let line = keys[key]?.lines[index], line.attempts == 0 else { return }
         guard line.dueAt <= context.now.instant else {
@@ -292,7 +292,7 @@ package struct BlockedClients {
         context.metrics.blockedClientWakeUps += UInt64(woken.count)
         for request in woken {
             clients[request]?.wokenBy = key
-            attempt(request, &context)
+            attempt(request, context)
         }
     }
 
@@ -303,32 +303,32 @@ package struct BlockedClients {
     // MARK: Interruptions
 
     package mutating func sessionClosed(
-        _ session: UInt64, _ tracker: inout KeyTracker, _ context: inout NodeContext
+        _ session: UInt64, _ tracker: inout KeyTracker, _ context: NodeContext
     ) {
         for request in requests(where: { request, _ in request.session == session }) {
             clients[request]?.isGone = true
-            interrupt(request, with: .null, &tracker, &context)
+            interrupt(request, with: .null, &tracker, context)
         }
     }
 
     /// Implements CLIENT UNBLOCK. Returns false if the client is not blocked.
     package mutating func unblock(
         _ session: UInt64, withError: Bool, _ tracker: inout KeyTracker,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> Bool {
         guard let request = requests(where: { $0.session == session && $1.line != nil }).first
         else { return false }
         let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
-        interrupt(request, with: withError ? .error(text) : .null, &tracker, &context)
+        interrupt(request, with: withError ? .error(text) : .null, &tracker, context)
         return true
     }
 
     /// Repeats the failed returns of elements. Once this node has left the cluster and is about to
     /// shut down, also sends Redis Cluster clients to the masters of their keys. Runs every 100 ms.
     package mutating func tick(
-        _ tracker: inout KeyTracker, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ tracker: inout KeyTracker, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        while let request = failedUndos.popLast() { attempt(request, &context) }
+        while let request = failedUndos.popLast() { attempt(request, context) }
         guard !keys.isEmpty, context.configuration.respMode == .cluster,
             context.topology?.position(of: context.id) == nil
         else { return }
@@ -336,19 +336,19 @@ package struct BlockedClients {
             guard let key = clients[request]?.keys.first,
                 let moved = context.redirection(for: Slot(of: key), replica)
             else { continue }
-            interrupt(request, with: .error(moved), &tracker, &context)
+            interrupt(request, with: .error(moved), &tracker, context)
         }
     }
 
     /// Ends a wait. An attempt that is running finishes first, because it may take an element.
     private mutating func interrupt(
         _ request: RequestID, with reply: CommandReply, _ tracker: inout KeyTracker,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard clients[request]?.isAttempting == false else {
             clients[request]?.interruption = reply
             return
         }
-        finish(request, .atomic(reply, .zero), &tracker, &context)
+        finish(request, .atomic(reply, .zero), &tracker, context)
     }
 }

@@ -7,8 +7,8 @@ import GrepvineDistCore
 /// get the old value, and no further invalidation would follow.
 struct ChangeReports {
     private struct Change: Hashable {
-        let key: Key
-        let version: Version
+        let key: GrepvineKey
+        let version: GrepvineVersion
         let isRemoval: Bool
     }
 
@@ -28,7 +28,9 @@ struct ChangeReports {
     /// Records one owner's report, and returns whether to announce the change now.
     ///
     /// - Parameter needed: The number of reports at which the change is announced.
-    mutating func add(_ key: Key, _ version: Version, isRemoval: Bool, needed: Int) -> Bool {
+    mutating func add(_ key: GrepvineKey, _ version: GrepvineVersion, isRemoval: Bool, needed: Int)
+        -> Bool
+    {
         let change = Change(key: key, version: version, isRemoval: isRemoval)
         let count = (counts[change] ?? olderCounts[change] ?? 0) + 1
         if counts.updateValue(count, forKey: change) == nil { bytes += key.bytes.count + 96 }
@@ -46,7 +48,7 @@ struct ChangeReports {
 
     /// Returns the changes that have waited for a quorum since before the previous call. An owner
     /// may have failed after it had acknowledged them.
-    mutating func takeOverdue() -> [(key: Key, version: Version)] {
+    mutating func takeOverdue() -> [(key: GrepvineKey, version: GrepvineVersion)] {
         age += 1
         if age >= Self.maxAge { forgetOlderCounts() }
         defer { (olderWaiting, waiting) = (waiting, []) }

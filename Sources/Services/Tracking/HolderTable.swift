@@ -13,7 +13,7 @@ package struct HolderTable {
         /// The stream that made the registration. Those of replaced streams have no effect.
         let stream: UInt64
         let state: KeyState
-        let waitingSince: WallTime?
+        let waitingSince: GrepvineTime?
     }
 
     /// The state of the messages from and to one tracker.
@@ -49,13 +49,13 @@ package struct HolderTable {
     package var bytes: Int { table.bytes + holderCount * MemoryLayout<Holder>.stride }
 
     package mutating func handle(
-        _ message: TrackMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ message: TrackMessage, _ envelope: MessageEnvelope, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let (node, now) = (envelope.sender, context.now.instant)
         if message.sequence == 1, streams[node]?.next.stream != message.stream {
             streams[node] = Stream(lastHeard: now, next: InvalidateMessage(stream: message.stream))
-            updateBroadcast(&replica)
+            updateBroadcast(replica)
         }
         guard streams[node]?.next.stream == message.stream,
             streams[node]?.received == message.sequence &- 1
@@ -67,13 +67,13 @@ package struct HolderTable {
         streams[node]?.lastHeard = now
         if let prefixes = message.prefixes {
             streams[node]?.prefixes = prefixes
-            updateBroadcast(&replica)
+            updateBroadcast(replica)
         }
         for item in message.keys {
             let holder = Holder(
                 node: node, stream: message.stream, state: item.state,
                 waitingSince: item.waitingSince)
-            register(item.key, holder, &context, &replica)
+            register(item.key, holder, context, replica)
         }
         guard message.heartbeat != 0 else { return }
         streams[node]?.heartbeat = (message.heartbeat, envelope.header.epoch)
@@ -83,17 +83,17 @@ package struct HolderTable {
     /// Invalidates the registrations that the changes contradict, and reports the changes to the
     /// trackers that have a matching prefix.
     package mutating func apply(
-        _ batch: KeyChangeBuffer.Batch, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ batch: KeyChangeBuffer.Batch, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard !streams.isEmpty else { return }
         for change in batch.changes {
-            if table.count > 0 { check(change.key, &context, &replica) }
-            if !broadcastTrackers.isEmpty, !batch.hasFlush { report(change, &context, replica) }
+            if table.count > 0 { check(change.key, context, replica) }
+            if !broadcastTrackers.isEmpty, !batch.hasFlush { report(change, context, replica) }
         }
         guard batch.droppedCount > 0 || batch.hasFlush else { return }
         var isIncomplete = batch.hasFlush
         for partition in batch.incomplete.elements {
-            for key in table.keys(in: partition) { check(key, &context, &replica) }
+            for key in table.keys(in: partition) { check(key, context, replica) }
             isIncomplete = isIncomplete || replica.state(of: partition, context).countsForQuorum
         }
         for node in broadcastTrackers where isIncomplete { markIncomplete(node) }
@@ -101,10 +101,10 @@ package struct HolderTable {
 
     /// Sends the invalidations and answers the heartbeats. All changes must have been applied,
     /// because an answer confirms the registrations that have not been invalidated (rule I3).
-    package mutating func send(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func send(_ context: NodeContext, _ replica: LocalReplica) {
         guard hasOutput else { return }
         if streams.values.contains(where: { $0.heartbeat != nil }) {
-            checkNewPartitions(&context, &replica)
+            checkNewPartitions(context, replica)
         }
         for node in streams.keys.sorted() {
             if let (number, epoch) = streams[node]?.heartbeat {
@@ -117,24 +117,24 @@ package struct HolderTable {
                 streams[node]?.next.heartbeat = number
                 streams[node]?.next.confirmed = confirmed
             }
-            send(to: node, &context)
+            send(to: node, context)
         }
         hasOutput = false
     }
 
     /// Forgets the trackers that have stopped sending heartbeats.
-    package mutating func tick(_ context: borrowing NodeContext, _ replica: inout LocalReplica) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         guard !streams.isEmpty else { return }
         let limit = context.now.instant - Self.streamTimeout
         streams = streams.filter { $0.value.lastHeard > limit }
-        updateBroadcast(&replica)
+        updateBroadcast(replica)
         guard streams.isEmpty else { return }
         (table, holderCount) = (TrackingTable(), 0)
         replica.keyChanges.unwatchAll()
     }
 
     private mutating func register(
-        _ key: Key, _ holder: Holder, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ key: GrepvineKey, _ holder: Holder, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let added: Int? = table.update(key) { holders in
             let count = holders.count
@@ -148,27 +148,27 @@ package struct HolderTable {
             let hash = replica.trackingHash(of: key)
             replica.keyChanges.watch(hash)
         }
-        check(key, &context, &replica)
+        check(key, context, replica)
         while bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
             context.metrics.tracking.evictions += 1
-            invalidate(oldest, cause: .zero, &context, &replica) { _ in true }
+            invalidate(oldest, cause: .zero, context, replica) { _ in true }
         }
     }
 
     /// Compares a key's registrations with the local replica.
     private mutating func check(
-        _ key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let record = replica.store.find(key) else {
             let partition = Partition(of: key)
             guard replica.state(of: partition, context).countsForQuorum else {
                 return checked.remove(partition)
             }
-            return invalidate(key, cause: .zero, &context, &replica) { $0.exists }
+            return invalidate(key, cause: .zero, context, replica) { $0.exists }
         }
         // A replica with an older version is behind. It checks again when its record changes.
         let (version, exists) = (record.version, !record.isTombstone)
-        invalidate(key, cause: version, &context, &replica) { held in
+        invalidate(key, cause: version, context, replica) { held in
             version > held.version
                 ? exists || held.exists : version == held.version && held.exists && !exists
         }
@@ -176,20 +176,20 @@ package struct HolderTable {
 
     /// Brings `checked` up to date with the states of the partitions.
     private mutating func checkNewPartitions(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         for partition in Partition.all {
             if !replica.state(of: partition, context).countsForQuorum {
                 checked.remove(partition)
             } else if !checked.contains(partition) {
-                for key in table.keys(in: partition) { check(key, &context, &replica) }
+                for key in table.keys(in: partition) { check(key, context, replica) }
                 checked.insert(partition)
             }
         }
     }
 
     private mutating func invalidate(
-        _ key: Key, cause: Version, _ context: inout NodeContext, _ replica: inout LocalReplica,
+        _ key: GrepvineKey, cause: GrepvineVersion, _ context: NodeContext, _ replica: LocalReplica,
         where isOutdated: (KeyState) -> Bool
     ) {
         guard let holders = table[key], holders.contains(where: { isOutdated($0.state) }) else {
@@ -207,7 +207,7 @@ package struct HolderTable {
             }
             add(
                 .invalidated(held, cause: newer, rank: UInt8(clamping: rank)), size: held.size,
-                for: holder.node, &context)
+                for: holder.node, context)
         }
         let remaining = holders.filter { !isOutdated($0.state) }
         holderCount -= holders.count - remaining.count
@@ -221,7 +221,7 @@ package struct HolderTable {
     }
 
     private mutating func report(
-        _ change: KeyChange, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ change: KeyChange, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard change.kind != .absentKeyDeleted,
             replica.state(of: change.partition, context).countsForQuorum
@@ -233,7 +233,7 @@ package struct HolderTable {
         where change.key.hasName(startingWithAnyOf: streams[node]?.prefixes ?? []) {
             // These messages must not take the space that replication needs.
             if context.hasCapacity(toSendTo: node) {
-                add(item, size: change.key.bytes.count + 20, for: node, &context)
+                add(item, size: change.key.bytes.count + 20, for: node, context)
             } else {
                 markIncomplete(node)
             }
@@ -246,16 +246,16 @@ package struct HolderTable {
     }
 
     private mutating func add(
-        _ item: InvalidateMessage.Item, size: Int, for node: NodeID, _ context: inout NodeContext
+        _ item: InvalidateMessage.Item, size: Int, for node: NodeID, _ context: NodeContext
     ) {
         streams[node]?.next.items.append(item)
         streams[node]?.nextSize += size
         hasOutput = true
-        if streams[node]?.nextSize ?? 0 > TrackMessage.maxSize { send(to: node, &context) }
+        if streams[node]?.nextSize ?? 0 > TrackMessage.maxSize { send(to: node, context) }
     }
 
     /// Sends the next message of a stream. If it is lost, the tracker finds a gap in the numbers.
-    private mutating func send(to node: NodeID, _ context: inout NodeContext) {
+    private mutating func send(to node: NodeID, _ context: NodeContext) {
         guard var message = streams[node]?.next, !message.isEmpty else { return }
         message.sequence += 1
         var next = InvalidateMessage(stream: message.stream)
@@ -265,7 +265,7 @@ package struct HolderTable {
         _ = context.send(message, 0, to: node)
     }
 
-    private mutating func updateBroadcast(_ replica: inout LocalReplica) {
+    private mutating func updateBroadcast(_ replica: LocalReplica) {
         broadcastTrackers = streams.filter { !$0.value.prefixes.isEmpty }.keys.sorted()
         replica.keyChanges.setFilter(
             broadcastTrackers.isEmpty ? .none : .all, for: .broadcastTracking)
@@ -273,12 +273,12 @@ package struct HolderTable {
 }
 
 extension LocalReplica {
-    fileprivate func trackingHash(of key: Key) -> KeyHash {
+    fileprivate func trackingHash(of key: GrepvineKey) -> KeyHash {
         key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
     }
 }
 
-extension Key {
+extension GrepvineKey {
     /// Whether the key's name in its database starts with one of the prefixes.
     func hasName(startingWithAnyOf prefixes: [[UInt8]]) -> Bool {
         let name = bytes.dropFirst(DatabaseKeyPrefix.split(bytes.span.bytes).nameStart)

@@ -8,14 +8,14 @@ import GrepvineTransport
 package struct TrackedEntry {
     let state: KeyState
     /// When the value, or a field of it, expires.
-    var expiry: WallTime?
+    var expiry: GrepvineTime?
     /// When the first of the clients that are blocked on the key began to wait. If set, `expiry`
     /// may be unknown.
-    var waitingSince: WallTime?
+    var waitingSince: GrepvineTime?
     /// The clients that hold the key. Until the next sweep, some of them may have released it.
     var clients: Set<UInt64> = []
 
-    func registration(of key: Key) -> VersionedKey {
+    func registration(of key: GrepvineKey) -> VersionedKey {
         var registration = VersionedKey(key: key, state: state)
         registration.waitingSince = waitingSince
         return registration
@@ -24,9 +24,9 @@ package struct TrackedEntry {
 
 /// The notice that a key on which clients are blocked may have changed.
 package struct WakeUp {
-    let key: Key
+    let key: GrepvineKey
     /// The key's new version; `.zero` if the registration has ended for another reason.
-    let cause: Version
+    let cause: GrepvineVersion
     /// The number of other nodes on which a client has been blocked for longer.
     let rank: Int
 }
@@ -64,7 +64,7 @@ package struct KeyTracker {
     /// For each partition, a time at which its keys were current, and a time before which none of
     /// them expires. Both are empty while there are no clients.
     private var currentAt: [Instant] = []
-    private var earliestExpiry: [WallTime?] = []
+    private var earliestExpiry: [GrepvineTime?] = []
     /// A time at which all keys in the table were current.
     private var allCurrentAt = Instant.start
     /// The clients that may have something to receive.
@@ -86,37 +86,37 @@ package struct KeyTracker {
 extension KeyTracker {
     /// Adds a client, or changes the options of a Redis client.
     package mutating func open(
-        _ session: UInt64, _ options: TrackingOptions?, _ context: inout NodeContext
+        _ session: UInt64, _ options: TrackingOptions?, _ context: NodeContext
     ) {
         guard options != nil || clients[session] == nil else { return }
         let isFirst = clients.isEmpty
         clients[session, default: TrackingClient()].options = options
         redirects[session] = options?.redirect
         hasOutput = true
-        if options?.isBroadcast == true { updateBroadcast(&context) }
+        if options?.isBroadcast == true { updateBroadcast(context) }
         guard isFirst else { return }
         allCurrentAt = context.now.instant
         currentAt = Array(repeating: allCurrentAt, count: Partition.count)
         earliestExpiry = Array(repeating: nil, count: Partition.count)
-        owners.sendHeartbeat(table, &context)
+        owners.sendHeartbeat(table, context)
     }
 
     /// Forgets a client and its keys. The owners keep the registrations until the keys change, the
     /// space is needed or the heartbeats end.
-    package mutating func close(_ session: UInt64, _ context: inout NodeContext) {
+    package mutating func close(_ session: UInt64, _ context: NodeContext) {
         releaseKeys(of: session)
         guard let client = clients.removeValue(forKey: session) else { return }
         redirects[session] = nil
-        if client.options?.isBroadcast == true { updateBroadcast(&context) }
+        if client.options?.isBroadcast == true { updateBroadcast(context) }
         if clients.isEmpty { self = KeyTracker() }
         hasOutput = true
     }
 
     /// Forgets a connection, and notifies the clients whose invalidations were redirected to it.
-    package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
-        close(session, &context)
+    package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
+        close(session, context)
         for client in redirects.filter({ $0.value == session }).keys.sorted() {
-            context.effects.append(.invalidation(.redirectBroken(session), to: client))
+            context.perform(.invalidation(.redirectBroken(session), to: client))
         }
     }
 
@@ -135,11 +135,12 @@ extension KeyTracker {
     }
 
     package mutating func poll(
-        _ id: RequestID, after sequence: UInt64, _ context: inout NodeContext
+        _ id: RequestID, after sequence: UInt64, _ context: NodeContext
     ) {
-        open(id.session, nil, &context)
+        open(id.session, nil, context)
         if let earlier = clients[id.session]?.poll {
-            let failure = Failure(.conflict, "a later poll on this connection replaced this one")
+            let failure = GrepvineFailure(
+                .conflict, "a later poll on this connection replaced this one")
             context.reply(.failure(failure), to: earlier.id)
         }
         clients[id.session]?.poll = (id, context.now.instant)
@@ -167,7 +168,7 @@ extension KeyTracker {
         for key in keys { release(key, of: session) }
     }
 
-    private mutating func release(_ key: Key, of session: UInt64) {
+    private mutating func release(_ key: GrepvineKey, of session: UInt64) {
         let isUnused = table.update(key) { entry in
             entry.clients.remove(session)
             return entry.clients.isEmpty
@@ -188,16 +189,16 @@ extension KeyTracker {
         }
     }
 
-    private mutating func updateBroadcast(_ context: inout NodeContext) {
+    private mutating func updateBroadcast(_ context: NodeContext) {
         broadcastClients = clients.filter { $0.value.options?.isBroadcast == true }.keys.sorted()
         let prefixes = Set(broadcastClients.flatMap { clients[$0]?.options?.prefixes ?? [] })
-        owners.subscribe(to: prefixes.sorted { $0.lexicographicallyPrecedes($1) }, &context)
+        owners.subscribe(to: prefixes.sorted { $0.lexicographicallyPrecedes($1) }, context)
     }
 }
 
 // Reads and writes of clients.
 extension KeyTracker {
-    package mutating func beginRead(of key: Key, _ id: RequestID, now: Instant) {
+    package mutating func beginRead(of key: GrepvineKey, _ id: RequestID, now: Instant) {
         clients[id.session]?.noteRead(of: key)
         clients[id.session]?.reads[id.number] = now
     }
@@ -216,7 +217,7 @@ extension KeyTracker {
     ///   - expiry: When the value, or a field of it, expires. Nil keeps what is known.
     mutating func hold(
         _ read: VersionedKey, for session: UInt64, readAt start: Instant,
-        expiry: WallTime?, _ context: inout NodeContext
+        expiry: GrepvineTime?, _ context: NodeContext
     ) -> Bool {
         let (key, partition) = (read.key, Partition(of: read.key))
         guard clients[session] != nil, OwnerStreams.canConfirm(partition, context) else {
@@ -230,11 +231,11 @@ extension KeyTracker {
             // The owners report all other changes to a client in broadcasting mode.
             if expiry == nil, clients[session]?.options?.isBroadcast == true { return true }
             table.insert(TrackedEntry(state: read.state, waitingSince: read.waitingSince), for: key)
-            owners.register(read, &context)
+            owners.register(read, context)
             hasOutput = true
         } else if let since = read.waitingSince, since != table[key]?.waitingSince {
             table.update(key) { $0.waitingSince = since }
-            owners.register(table[key]?.registration(of: key) ?? read, &context)
+            owners.register(table[key]?.registration(of: key) ?? read, context)
             hasOutput = true
         }
         if let expiry {
@@ -254,13 +255,13 @@ extension KeyTracker {
     }
 
     /// Sends a client an invalidation of a key, whether it holds the key or not.
-    mutating func invalidate(_ key: Key, for session: UInt64) {
+    mutating func invalidate(_ key: GrepvineKey, for session: UInt64) {
         clients[session]?.queue(key)
         markReady(session)
     }
 
     package mutating func beginWrite(
-        of key: Key, by session: UInt64, isOnlyWrite: Bool, now: Instant
+        of key: GrepvineKey, by session: UInt64, isOnlyWrite: Bool, now: Instant
     ) {
         clients[session]?.beginWrite(of: key, isOnlyWrite: isOnlyWrite, now: now)
     }
@@ -268,7 +269,7 @@ extension KeyTracker {
     /// Ends a Redis client's write. Returns whether the caller must send that client an
     /// invalidation of the key, which then need not wait for the owners.
     private mutating func finishWrite(
-        of key: Key, by session: UInt64, _ outcome: OwnWriteOutcome, now: Instant
+        of key: GrepvineKey, by session: UInt64, _ outcome: OwnWriteOutcome, now: Instant
     ) -> Bool {
         if let state = table[key]?.state, outcome.outdates(state) {
             invalidate(key, cause: outcome.version)
@@ -290,16 +291,16 @@ extension KeyTracker {
 
     /// Asks the owners for a `WakeUp` when a key is no longer in the state that was read. Returns
     /// false if too few of them are connected.
-    mutating func awaitChange(of read: VersionedKey, _ context: inout NodeContext) -> Bool {
+    mutating func awaitChange(of read: VersionedKey, _ context: NodeContext) -> Bool {
         if clients[Self.blockedClients] == nil {
-            open(Self.blockedClients, nil, &context)
+            open(Self.blockedClients, nil, context)
             nextSlowHeartbeat = context.now.instant + Self.slowHeartbeatInterval
         }
         return hold(
-            read, for: Self.blockedClients, readAt: context.now.instant, expiry: nil, &context)
+            read, for: Self.blockedClients, readAt: context.now.instant, expiry: nil, context)
     }
 
-    mutating func stopAwaiting(_ key: Key) {
+    mutating func stopAwaiting(_ key: GrepvineKey) {
         guard clients[Self.blockedClients]?.keys.remove(key) != nil else { return }
         release(key, of: Self.blockedClients)
     }
@@ -313,7 +314,7 @@ extension KeyTracker {
 // Messages from owners.
 extension KeyTracker {
     package mutating func handle(
-        _ message: InvalidateMessage, _ envelope: MessageEnvelope, _ context: borrowing NodeContext
+        _ message: InvalidateMessage, _ envelope: MessageEnvelope, _ context: NodeContext
     ) {
         let owner = envelope.sender
         let receipt = owners.receive(message, from: owner)
@@ -359,7 +360,7 @@ extension KeyTracker {
     /// Removes a key from the table and notifies its clients.
     ///
     /// - Parameter cause: The key's new version; `.zero` if there is none.
-    private mutating func invalidate(_ key: Key, cause: Version, rank: Int = 0) {
+    private mutating func invalidate(_ key: GrepvineKey, cause: GrepvineVersion, rank: Int = 0) {
         guard let entry = table.remove(key) else { return }
         holdCount -= entry.clients.count
         for session in entry.clients where clients[session]?.keys.remove(key) != nil {
@@ -373,7 +374,7 @@ extension KeyTracker {
         }
     }
 
-    private mutating func broadcast(_ key: Key, cause: Version) {
+    private mutating func broadcast(_ key: GrepvineKey, cause: GrepvineVersion) {
         for session in broadcastClients where clients[session]?.options?.broadcasts(key) == true {
             clients[session]?.invalidate(key, cause: cause)
             markReady(session)
@@ -385,20 +386,20 @@ extension KeyTracker {
 extension KeyTracker {
     /// Invalidates expired and unconfirmed keys, answers the polls that have waited long enough,
     /// and sends the next heartbeat.
-    package mutating func tick(_ context: inout NodeContext) {
+    package mutating func tick(_ context: NodeContext) {
         guard !clients.isEmpty else { return }
         let now = context.now.instant
         if clients[Self.blockedClients] != nil, nextSlowHeartbeat <= now {
             nextSlowHeartbeat = now + Self.slowHeartbeatInterval
             if clients[Self.blockedClients]?.keys.isEmpty == true, wakeUps.isEmpty {
-                return close(Self.blockedClients, &context)
+                return close(Self.blockedClients, context)
             }
         } else if clientCount == 0 {
             return
         }
         expireKeys(at: context.now.wall)
         sweep()
-        applyConfirmations(&context)
+        applyConfirmations(context)
         for (key, version) in reports.takeOverdue() { broadcast(key, cause: version) }
         for session in clients.keys.sorted() {
             if clients[session]?.hasWrites == true {
@@ -408,28 +409,28 @@ extension KeyTracker {
             guard let arrival = clients[session]?.poll?.arrivedAt,
                 now - arrival >= InvalidationBatch.maxWait - Self.heartbeatInterval
             else { continue }
-            deliver(to: session, &context)
+            deliver(to: session, context)
         }
-        owners.sendHeartbeat(table, &context)
+        owners.sendHeartbeat(table, context)
         hasOutput = true
     }
 
     /// Sends the new registrations to the owners, and the invalidations to the clients.
-    package mutating func send(_ context: inout NodeContext) {
+    package mutating func send(_ context: NodeContext) {
         guard hasOutput else { return }
-        owners.send(&context)
+        owners.send(context)
         for session in ready.sorted() where clients[session]?.hasPending == true {
-            deliver(to: session, &context)
+            deliver(to: session, context)
         }
         context.metrics.tracking.brokenStreams += brokenStreams
         (ready, brokenStreams, hasOutput) = ([], 0, false)
     }
 
-    private mutating func expireKeys(at now: WallTime) {
+    private mutating func expireKeys(at now: GrepvineTime) {
         for partition in Partition.all {
             let index = Int(partition.number)
             guard let earliest = earliestExpiry[index], earliest <= now else { continue }
-            var next: WallTime?
+            var next: GrepvineTime?
             let expired = table.keys(in: partition) { entry in
                 guard let expiry = entry.expiry else { return false }
                 if expiry > now { next = min(next ?? expiry, expiry) }
@@ -442,7 +443,7 @@ extension KeyTracker {
 
     /// Advances the times at which the partitions were current, and invalidates the keys of those
     /// that have fallen too far behind.
-    private mutating func applyConfirmations(_ context: inout NodeContext) {
+    private mutating func applyConfirmations(_ context: NodeContext) {
         let now = context.now.instant
         let limit = now - Self.confirmationTimeout
         let confirmedAt = context.topology.map { owners.confirmedAt(in: $0) }
@@ -468,7 +469,7 @@ extension KeyTracker {
     }
 
     /// Sends a Redis client its invalidations, or answers a client's poll if it has one.
-    private mutating func deliver(to session: UInt64, _ context: inout NodeContext) {
+    private mutating func deliver(to session: UInt64, _ context: NodeContext) {
         guard clients[session]?.options != nil || clients[session]?.poll != nil else { return }
         if clients[session]?.dropsAll == true { releaseKeys(of: session) }
         guard var client = clients.removeValue(forKey: session) else { return }
@@ -478,7 +479,7 @@ extension KeyTracker {
         guard let poll = client.poll.take() else {
             let target = client.options?.redirect ?? session
             let message = keys.map { CacheInvalidation.keys($0, isRedirected: target != session) }
-            return context.effects.append(.invalidation(message ?? .allKeys, to: target))
+            return context.perform(.invalidation(message ?? .allKeys, to: target))
         }
         // The time also applies to the reads in flight, unless they are too slow to be tracked.
         let oldestRead = client.reads.values.min() ?? allCurrentAt
@@ -499,8 +500,8 @@ extension KeyTracker {
     private static let unsearchedHashLifetime = Duration.seconds(1)
 
     package mutating func finishTrackedRead(
-        _ key: Key, _ id: RequestID, _ outcome: ReadCoordinator.Outcome,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ key: GrepvineKey, _ id: RequestID, _ outcome: ReadCoordinator.Outcome,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let start = finishRead(id, now: context.now.instant)
         let isRedis = clients[id.session]?.options != nil
@@ -514,7 +515,7 @@ extension KeyTracker {
         let entry = context.entry(from: outcome, of: key, mayBeStale: false, replica)
         let state = KeyState(version: outcome.version ?? .zero, exists: entry != nil)
         let isHeld = hold(
-            VersionedKey(key: key, state: state), for: id.session, readAt: start, &context, &replica
+            VersionedKey(key: key, state: state), for: id.session, readAt: start, context, replica
         ) {
             entry.map { StoredValue($0) }
         }
@@ -524,7 +525,7 @@ extension KeyTracker {
     /// Ends a Redis connection's write of one key. Returns whether the connection must follow its
     /// reply with an invalidation of the key.
     package mutating func finishOwnWrite(
-        of key: Key, by session: UInt64, _ response: Response, _ context: inout NodeContext
+        of key: GrepvineKey, by session: UInt64, _ response: Response, _ context: NodeContext
     ) -> Bool {
         let outcome = OwnWriteOutcome(response)
         guard finishWrite(of: key, by: session, outcome, now: context.now.instant) else {
@@ -539,15 +540,15 @@ extension KeyTracker {
     }
 
     /// Announces the writes of a transaction, during which its connection makes no others.
-    package mutating func beginOwnWrites(of keys: [Key], by session: UInt64, now: Instant) {
+    package mutating func beginOwnWrites(of keys: [GrepvineKey], by session: UInt64, now: Instant) {
         for key in keys where !InternalKey.contains(key.bytes) {
             beginWrite(of: key, by: session, isOnlyWrite: true, now: now)
         }
     }
 
     package mutating func finish(
-        _ transaction: TrackedTransaction, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ transaction: TrackedTransaction, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let (session, now) = (transaction.session, context.now.instant)
         guard let options = clients[session]?.options else { return }
@@ -563,7 +564,7 @@ extension KeyTracker {
                 let state = KeyState(version: record.version, exists: record.kind == .value)
                 hold(
                     VersionedKey(key: record.key, state: state), for: session, readAt: now,
-                    &context, &replica
+                    context, replica
                 ) {
                     state.exists ? StoredValue(record) : nil
                 }
@@ -571,7 +572,7 @@ extension KeyTracker {
         }
         let written = Set(transaction.writes.map(\.key))
         for (read, value) in transaction.reads where !written.contains(read.key) {
-            hold(read, for: session, readAt: now, &context, &replica) { value }
+            hold(read, for: session, readAt: now, context, replica) { value }
         }
     }
 
@@ -580,15 +581,15 @@ extension KeyTracker {
     @discardableResult
     private mutating func hold(
         _ read: VersionedKey, for session: UInt64, readAt start: Instant?,
-        _ context: inout NodeContext, _ replica: inout LocalReplica, value: () -> StoredValue?
+        _ context: NodeContext, _ replica: LocalReplica, value: () -> StoredValue?
     ) -> Bool {
         let options = clients[session]?.options
         if let options, options.isBroadcast, !options.broadcasts(read.key) { return true }
         // The expiry is computed only for a state that is not in the table yet.
         let isKnown = table[read.key]?.state == read.state && table[read.key]?.waitingSince == nil
         let expiry =
-            isKnown ? nil : value().flatMap { nextExpiry(of: $0, at: read.key, &context, &replica) }
-        if let start, hold(read, for: session, readAt: start, expiry: expiry, &context) {
+            isKnown ? nil : value().flatMap { nextExpiry(of: $0, at: read.key, context, replica) }
+        if let start, hold(read, for: session, readAt: start, expiry: expiry, context) {
             return true
         }
         if options != nil { invalidate(read.key, for: session) }
@@ -598,9 +599,9 @@ extension KeyTracker {
     /// Returns the next time at which a value changes without a write, because it or one of its
     /// hash fields expires.
     private func nextExpiry(
-        of value: StoredValue, at key: Key, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
-    ) -> WallTime? {
+        of value: StoredValue, at key: GrepvineKey, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) -> GrepvineTime? {
         // A field that has just expired may still be in the reply.
         let since = context.now.wall + (.zero - Self.maxReadTime)
         var times = [value.expiry]
@@ -611,7 +612,7 @@ extension KeyTracker {
             let size = keys.reduce(0) { $0 + replica.valueLength(of: $1, Partition(of: key)) }
             let chunks =
                 size > Self.maxSearchedHashSize || replica.store.hasColdValues
-                ? [nil] : keys.map { replica.localValue(of: $0, &context) }
+                ? [nil] : keys.map { replica.localValue(of: $0, context) }
             let fallback = context.now.wall + Self.unsearchedHashLifetime
             times += chunks.map { $0 == nil ? fallback : $0?.firstFieldExpiry(after: since) }
         }

@@ -55,19 +55,18 @@ struct OwnerStreams {
     private var prefixes: [[UInt8]] = []
 
     /// Whether a quorum of the partition's owners can confirm registrations.
-    static func canConfirm(_ partition: Partition, _ context: borrowing NodeContext) -> Bool {
+    static func canConfirm(_ partition: Partition, _ context: NodeContext) -> Bool {
         guard let topology = context.topology else { return false }
         return topology.owners(of: partition).count { isConnected($0, context) }
             >= topology.repliesNeeded(at: .quorum, for: partition)
     }
 
-    private static func isConnected(_ node: NodeID, _ context: borrowing NodeContext) -> Bool {
+    private static func isConnected(_ node: NodeID, _ context: NodeContext) -> Bool {
         node == context.id || context.peers[node]?.isConnected == true
     }
 
     /// Opens the missing streams, continues their registrations, and sends a heartbeat on each.
-    mutating func sendHeartbeat(_ table: TrackingTable<TrackedEntry>, _ context: inout NodeContext)
-    {
+    mutating func sendHeartbeat(_ table: TrackingTable<TrackedEntry>, _ context: NodeContext) {
         let followsGap = lastHeartbeat > 0
         lastHeartbeat += 1
         times = times.suffix(Self.maxHeartbeats - 1) + [context.now.instant]
@@ -79,24 +78,24 @@ struct OwnerStreams {
                     next: TrackMessage(stream: context.nextID()), followsGap: followsGap)
                 streams[node]?.next.prefixes = prefixes
             }
-            registerPartitions(of: table, with: node, &context)
+            registerPartitions(of: table, with: node, context)
             guard var stream = streams.removeValue(forKey: node) else { continue }
             stream.unanswered =
                 stream.unanswered.suffix(Self.maxHeartbeats - 1)
                 + [Coverage(heartbeat: lastHeartbeat, partitions: stream.registered)]
             stream.next.heartbeat = lastHeartbeat
             streams[node] = stream
-            send(to: node, &context)
+            send(to: node, context)
         }
     }
 
     /// Queues the registration of a new key for its owners.
-    mutating func register(_ key: VersionedKey, _ context: inout NodeContext) {
+    mutating func register(_ key: VersionedKey, _ context: NodeContext) {
         let partition = Partition(of: key.key)
         for node in context.topology?.owners(of: partition) ?? []
         where streams[node]?.registered.contains(partition) == true {
             if context.hasCapacity(toSendTo: node) {
-                add(key, for: node, &context)
+                add(key, for: node, context)
             } else {
                 streams[node]?.forget(PartitionSet([partition]))
             }
@@ -118,20 +117,20 @@ struct OwnerStreams {
     }
 
     /// Asks all owners for the changes of the names with these prefixes.
-    mutating func subscribe(to new: [[UInt8]], _ context: inout NodeContext) {
+    mutating func subscribe(to new: [[UInt8]], _ context: NodeContext) {
         let new = new.count > TrackMessage.maxPrefixes ? [[]] : new
         guard new != prefixes else { return }
         prefixes = new
         for node in streams.keys.sorted() {
             streams[node]?.next.prefixes = new
-            send(to: node, &context)
+            send(to: node, context)
         }
     }
 
     /// Sends the queued registrations.
-    mutating func send(_ context: inout NodeContext) {
+    mutating func send(_ context: NodeContext) {
         for node in streams.keys.sorted() where streams[node]?.next.keys.isEmpty == false {
-            send(to: node, &context)
+            send(to: node, context)
         }
     }
 
@@ -172,7 +171,7 @@ struct OwnerStreams {
     }
 
     private mutating func registerPartitions(
-        of table: TrackingTable<TrackedEntry>, with node: NodeID, _ context: inout NodeContext
+        of table: TrackingTable<TrackedEntry>, with node: NodeID, _ context: NodeContext
     ) {
         guard let registered = streams[node]?.registered, registered.count < Partition.count,
             let topology = context.topology
@@ -183,7 +182,7 @@ struct OwnerStreams {
                 guard budget > 0, context.hasCapacity(toSendTo: node) else { continue }
                 for key in table.keys(in: partition) {
                     guard let registration = table[key]?.registration(of: key) else { continue }
-                    add(registration, for: node, &context)
+                    add(registration, for: node, context)
                     budget -= 1
                 }
             }
@@ -191,13 +190,13 @@ struct OwnerStreams {
         }
     }
 
-    private mutating func add(_ key: VersionedKey, for node: NodeID, _ context: inout NodeContext) {
+    private mutating func add(_ key: VersionedKey, for node: NodeID, _ context: NodeContext) {
         streams[node]?.next.keys.append(key)
         streams[node]?.nextSize += key.size
-        if streams[node]?.nextSize ?? 0 > TrackMessage.maxSize { send(to: node, &context) }
+        if streams[node]?.nextSize ?? 0 > TrackMessage.maxSize { send(to: node, context) }
     }
 
-    private mutating func send(to node: NodeID, _ context: inout NodeContext) {
+    private mutating func send(to node: NodeID, _ context: NodeContext) {
         guard var message = streams[node]?.next else { return }
         message.sequence += 1
         var next = TrackMessage(stream: message.stream)

@@ -17,7 +17,7 @@ package struct TrackingOptions: Hashable, Sendable {
 
     package var isBroadcast: Bool { !prefixes.isEmpty }
 
-    func broadcasts(_ key: Key) -> Bool {
+    func broadcasts(_ key: GrepvineKey) -> Bool {
         key.hasName(startingWithAnyOf: prefixes) && scope?.contains(key.bytes) ?? true
     }
 }
@@ -30,7 +30,7 @@ package struct TrackingClient {
         var deadline = Instant.start
         /// The causes of the invalidations that wait for the outcome. Two suffice to tell whether
         /// all of them are due to one write.
-        var deferred: [Version] = []
+        var deferred: [GrepvineVersion] = []
         /// Whether a read of the key has begun meanwhile, whose reply may follow that of a write.
         var precedesRead = false
     }
@@ -43,7 +43,7 @@ package struct TrackingClient {
 
     /// The options of a Redis client; nil for a client that polls over RPC.
     var options: TrackingOptions?
-    var keys: Set<Key> = []
+    var keys: Set<GrepvineKey> = []
     /// When the tracked reads in flight began, by their request numbers.
     var reads: [UInt64: Instant] = [:]
     /// The request that waits for invalidations.
@@ -51,12 +51,12 @@ package struct TrackingClient {
     /// The number of the last `InvalidationBatch`.
     var sequence: UInt64 = 0
 
-    private var pending: Set<Key> = []
+    private var pending: Set<GrepvineKey> = []
     private var pendingBytes = 0
     private(set) var dropsAll = false
-    private var writes: [Key: OwnWrites] = [:]
+    private var writes: [GrepvineKey: OwnWrites] = [:]
     /// The versions of the connection's writes whose broadcast is still to come and not needed.
-    private var ownVersions: Set<Version> = []
+    private var ownVersions: Set<GrepvineVersion> = []
 
     var hasPending: Bool { dropsAll || !pending.isEmpty }
     var hasWrites: Bool { !writes.isEmpty }
@@ -64,13 +64,13 @@ package struct TrackingClient {
     /// Queues an invalidation, or defers it while the connection is writing the key.
     ///
     /// - Parameter cause: The key's new version; `.zero` if there is none.
-    mutating func invalidate(_ key: Key, cause: Version) {
+    mutating func invalidate(_ key: GrepvineKey, cause: GrepvineVersion) {
         guard ownVersions.isEmpty || ownVersions.remove(cause) == nil else { return }
         guard let deferred = writes[key]?.deferred else { return queue(key) }
         if deferred.count < 2, !deferred.contains(cause) { writes[key]?.deferred.append(cause) }
     }
 
-    mutating func queue(_ key: Key) {
+    mutating func queue(_ key: GrepvineKey) {
         guard !dropsAll, pending.insert(key).inserted else { return }
         pendingBytes += key.bytes.count + 16
         if pendingBytes > Self.maxPendingBytes { invalidateAll() }
@@ -79,23 +79,26 @@ package struct TrackingClient {
     mutating func invalidateAll() { (dropsAll, pending, pendingBytes) = (true, [], 0) }
 
     /// Returns the queued keys in ascending order, or nil for all keys.
-    mutating func takePending() -> [Key]? {
+    mutating func takePending() -> [GrepvineKey]? {
         defer { (dropsAll, pending, pendingBytes) = (false, [], 0) }
         return dropsAll ? nil : pending.sorted()
     }
 
     /// - Parameter isOnlyWrite: Whether the connection has no other write in flight.
-    mutating func beginWrite(of key: Key, isOnlyWrite: Bool, now: Instant) {
+    mutating func beginWrite(of key: GrepvineKey, isOnlyWrite: Bool, now: Instant) {
         var own = writes[key] ?? OwnWrites()
         if own.count == 0 { own.deadline = now + Self.maxDeferral }
         own.count = isOnlyWrite ? 1 : own.count + 1
         writes[key] = own
     }
 
-    mutating func noteRead(of key: Key) { if hasWrites { writes[key]?.precedesRead = true } }
+    mutating func noteRead(of key: GrepvineKey) {
+        if hasWrites { writes[key]?.precedesRead = true }
+    }
 
     /// Ends a write, and returns whether its key must be invalidated directly after its reply.
-    mutating func finishWrite(of key: Key, _ outcome: OwnWriteOutcome, now: Instant) -> Bool {
+    mutating func finishWrite(of key: GrepvineKey, _ outcome: OwnWriteOutcome, now: Instant) -> Bool
+    {
         let own = writes[key] ?? OwnWrites()
         let remaining = OwnWrites(
             count: own.count - 1, deadline: now + Self.maxDeferral, precedesRead: own.precedesRead)
@@ -129,10 +132,10 @@ package struct TrackingClient {
 enum OwnWriteOutcome: Equatable {
     case unchanged
     /// A quorum has this version, which contains no other client's change.
-    case wrote(Version)
+    case wrote(GrepvineVersion)
     /// An atomic command has read or written this version, perhaps together with the commands of
     /// other clients. It is `.zero` if the key had no record.
-    case reached(Version)
+    case reached(GrepvineVersion)
     case unknown
 
     init(_ response: Response) {
@@ -147,7 +150,7 @@ enum OwnWriteOutcome: Equatable {
     }
 
     /// The key's version afterwards; `.zero` if it is not known.
-    var version: Version {
+    var version: GrepvineVersion {
         switch self {
         case .wrote(let version), .reached(let version): version
         case .unchanged, .unknown: .zero

@@ -56,11 +56,11 @@ package struct InvalidateMessage: DecodablePeerMessage, Equatable {
     enum Item: Equatable {
         /// The end of a registration. `cause` is the newer version, or `.zero` if there is none.
         /// `rank` is the number of other nodes on which a client has been blocked for longer.
-        case invalidated(VersionedKey, cause: Version, rank: UInt8 = 0)
+        case invalidated(VersionedKey, cause: GrepvineVersion, rank: UInt8 = 0)
         /// A new version of a key with one of the tracker's prefixes.
-        case written(Key, Version)
+        case written(GrepvineKey, GrepvineVersion)
         /// The expiry or eviction of a value with one of the tracker's prefixes.
-        case removed(Key, Version)
+        case removed(GrepvineKey, GrepvineVersion)
     }
 
     var stream: UInt64
@@ -135,12 +135,12 @@ extension VersionedKey {
     }
 
     fileprivate init?(reading reader: inout ByteReader) {
-        guard let key = reader.readUInt16Prefixed().map(Array.init), Key.isValid(key),
+        guard let key = reader.readUInt16Prefixed().map(Array.init), GrepvineKey.isValid(key),
             let version = reader.readVersion(), let flags = reader.readUInt8(), flags <= 3
         else { return nil }
-        self.init(key: Key(key), state: KeyState(version: version, exists: flags & 1 == 1))
+        self.init(key: GrepvineKey(key), state: KeyState(version: version, exists: flags & 1 == 1))
         guard flags & 2 != 0 else { return }
         guard let time = reader.readUInt64() else { return nil }
-        waitingSince = WallTime(milliseconds: Int64(bitPattern: time))
+        waitingSince = GrepvineTime(milliseconds: Int64(bitPattern: time))
     }
 }

@@ -11,12 +11,12 @@ package struct TrackingTable<Value> {
 
     /// An element of the circular list of keys in the order of their insertion.
     private struct Link {
-        var key: Key?
+        var key: GrepvineKey?
         var (older, newer) = (0, 0)
     }
 
     /// One dictionary for each partition, so that none of them takes long to grow.
-    private var partitions = [[Key: Slot]](repeating: [:], count: Partition.count)
+    private var partitions = [[GrepvineKey: Slot]](repeating: [:], count: Partition.count)
     /// The first element has no key, and lies between the newest and the oldest one.
     private var links = [Link()]
     private var freeLinks: [Int] = []
@@ -25,25 +25,25 @@ package struct TrackingTable<Value> {
     /// An estimate of the memory in use.
     private(set) var bytes = 0
 
-    private static func size(of key: Key) -> Int { key.bytes.count + 256 }
+    private static func size(of key: GrepvineKey) -> Int { key.bytes.count + 256 }
 
-    subscript(key: Key) -> Value? { partitions[Self.index(of: key)][key]?.value }
+    subscript(key: GrepvineKey) -> Value? { partitions[Self.index(of: key)][key]?.value }
 
     /// Returns the table's own instance of a key, which can be kept without a second copy of its
     /// bytes; nil if the key is absent.
-    func stored(_ key: Key) -> Key? {
+    func stored(_ key: GrepvineKey) -> GrepvineKey? {
         partitions[Self.index(of: key)][key].flatMap { links[$0.link].key }
     }
 
     /// Changes the value of a key in place. Returns nil if the key is absent.
-    mutating func update<Result>(_ key: Key, _ body: (inout Value) -> Result) -> Result? {
+    mutating func update<Result>(_ key: GrepvineKey, _ body: (inout Value) -> Result) -> Result? {
         let partition = Self.index(of: key)
         guard let index = partitions[partition].index(forKey: key) else { return nil }
         return body(&partitions[partition].values[index].value)
     }
 
     /// Adds a key, which must be absent.
-    mutating func insert(_ value: Value, for key: Key) {
+    mutating func insert(_ value: Value, for key: GrepvineKey) {
         lastSerial += 1
         let (link, newest) = (freeLinks.popLast() ?? links.count, links[0].older)
         if link == links.count { links.append(Link()) }
@@ -57,7 +57,7 @@ package struct TrackingTable<Value> {
     }
 
     @discardableResult
-    mutating func remove(_ key: Key) -> Value? {
+    mutating func remove(_ key: GrepvineKey) -> Value? {
         let partition = Self.index(of: key)
         guard let slot = partitions[partition].removeValue(forKey: key) else { return nil }
         if partitions[partition].isEmpty { partitions[partition] = [:] }
@@ -70,18 +70,20 @@ package struct TrackingTable<Value> {
     }
 
     /// The key that was inserted first; nil if the table is empty.
-    var oldest: Key? { links[links[0].newer].key }
+    var oldest: GrepvineKey? { links[links[0].newer].key }
 
     func isEmpty(_ partition: Partition) -> Bool { partitions[Int(partition.number)].isEmpty }
 
     /// Returns the keys of a partition whose values satisfy a condition, oldest first.
-    func keys(in partition: Partition, where isIncluded: (Value) -> Bool = { _ in true }) -> [Key] {
-        var found: [(key: Key, serial: UInt64)] = []
+    func keys(in partition: Partition, where isIncluded: (Value) -> Bool = { _ in true })
+        -> [GrepvineKey]
+    {
+        var found: [(key: GrepvineKey, serial: UInt64)] = []
         for (key, slot) in partitions[Int(partition.number)] where isIncluded(slot.value) {
             found.append((key, slot.serial))
         }
         return found.sorted { $0.serial < $1.serial }.map(\.key)
     }
 
-    private static func index(of key: Key) -> Int { Int(Partition(of: key).number) }
+    private static func index(of key: GrepvineKey) -> Int { Int(Partition(of: key).number) }
 }

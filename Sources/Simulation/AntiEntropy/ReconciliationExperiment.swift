@@ -64,7 +64,8 @@ package final class ReconciliationExperiment {
         written += 1
         let clock = HybridTimestamp(simulator.wall)
         let record = Record(
-            key: Key("entry:\(written)"), version: Version(clock: clock, origin: UInt64(written)),
+            key: GrepvineKey("entry:\(written)"),
+            version: GrepvineVersion(clock: clock, origin: UInt64(written)),
             value: Array("value \(random.next())".utf8))
         return WriteMessage().encoded(with: record.encoded())
     }

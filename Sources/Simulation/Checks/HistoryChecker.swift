@@ -12,9 +12,9 @@ package struct HistoryChecker {
     package enum Kind: Hashable, Sendable {
         case get
         /// Writes a value. Every value in a run is unique, so a read identifies its writer.
-        case set(value: [UInt8], expiry: WallTime?)
+        case set(value: [UInt8], expiry: GrepvineTime?)
         case delete
-        case expire(WallTime?)
+        case expire(GrepvineTime?)
         /// Atomically writes these bytes and returns the previous value (GETSET).
         case exchange([UInt8])
     }
@@ -22,14 +22,15 @@ package struct HistoryChecker {
     /// A client's operation on one key at one consistency level.
     package struct Operation: Hashable, Sendable {
         package let kind: Kind
-        package let key: Key
-        package let level: Consistency
+        package let key: GrepvineKey
+        package let level: GrepvineConsistency
         /// Whether a read demands at least the key's committed version: the newest that a QUORUM or
         /// ALL operation has returned.
         package let usesMinVersion: Bool
 
         package init(
-            _ kind: Kind, _ key: Key, _ level: Consistency, usesMinVersion: Bool = false
+            _ kind: Kind, _ key: GrepvineKey, _ level: GrepvineConsistency,
+            usesMinVersion: Bool = false
         ) {
             self.kind = kind
             self.key = key
@@ -44,11 +45,11 @@ package struct HistoryChecker {
 
     /// The result of an operation as its client sees it.
     package enum Outcome: Hashable, Sendable {
-        case entry(Entry?)
-        case written(WriteReceipt)
+        case entry(GrepvineEntry?)
+        case written(GrepvineWriteReceipt)
         /// The previous value and the version of the new value.
-        case exchanged([UInt8]?, Version)
-        case failed(Failure)
+        case exchanged([UInt8]?, GrepvineVersion)
+        case failed(GrepvineFailure)
         /// The client received no reply, so the operation may or may not have been applied.
         case noReply
     }
@@ -56,13 +57,13 @@ package struct HistoryChecker {
     /// An invoked operation, with the state of its key at the time of invocation.
     private struct Call {
         let operation: Operation
-        let invokedAt: WallTime
+        let invokedAt: GrepvineTime
         /// The newest version of the key that a QUORUM or ALL operation had returned when this call
         /// was invoked.
-        let committedVersion: Version
+        let committedVersion: GrepvineVersion
         /// The newest version of the key that a read had found deleted when this call was invoked.
         /// That version must not reappear.
-        let deletedVersion: Version
+        let deletedVersion: GrepvineVersion
         var hasEnded = false
     }
 
@@ -70,12 +71,12 @@ package struct HistoryChecker {
     private struct Removal {
         let call: Int
         /// The version of the delete, or of the write that set the expiry; nil while it is unknown.
-        var version: Version?
+        var version: GrepvineVersion?
         /// When the value expires; nil for a delete, which takes effect immediately.
-        let expiry: WallTime?
+        let expiry: GrepvineTime?
 
         /// Whether this can have removed `committed` or a newer version by `time`.
-        func mayRemove(_ committed: Version, by time: WallTime) -> Bool {
+        func mayRemove(_ committed: GrepvineVersion, by time: GrepvineTime) -> Bool {
             (version.map { $0 >= committed } ?? true) && (expiry.map { $0 <= time } ?? true)
         }
     }
@@ -92,9 +93,9 @@ package struct HistoryChecker {
 
     /// The versions, deletes and expiries observed so far for one key.
     private struct KeyHistory {
-        var committedVersion = Version.zero
-        var deletedVersion = Version.zero
-        var values: [Version: [UInt8]] = [:]
+        var committedVersion = GrepvineVersion.zero
+        var deletedVersion = GrepvineVersion.zero
+        var values: [GrepvineVersion: [UInt8]] = [:]
         var removals: [Removal] = []
     }
 
@@ -110,15 +111,15 @@ package struct HistoryChecker {
     var evictsOnlyExpiring = false
     private(set) var quorumGreps = QuorumGrepChecker()
     private var calls: [Call] = []
-    private var keys: [Key: KeyHistory] = [:]
+    private var keys: [GrepvineKey: KeyHistory] = [:]
     /// Maps each written value to the number of the call that wrote it.
     private var writers: [ValueBytes: Int] = [:]
-    private var firstLines: [ValueBytes: Key] = [:]
+    private var firstLines: [ValueBytes: GrepvineKey] = [:]
     private var observedWrites: Set<Int> = []
     private var failedWrites: Set<Int> = []
     /// Each key's history for the linearizability check. The entry is nil for a key that is
     /// excluded because it has had an expiry or a write at ONE.
-    private var registers: [Key: LinearizabilityChecker?] = [:]
+    private var registers: [GrepvineKey: LinearizabilityChecker?] = [:]
     /// Logical time, advanced by every invocation and completion.
     private var eventIndex = 0
     /// Number of crashes of each machine.
@@ -135,7 +136,7 @@ package struct HistoryChecker {
     ///   then.
     /// - Parameter earlier: The preceding call on the same connection, if it is still in flight.
     package mutating func invoke(
-        _ operation: Operation, at time: WallTime, after earlier: Int? = nil
+        _ operation: Operation, at time: GrepvineTime, after earlier: Int? = nil
     ) -> Int {
         let number = calls.count
         recordInRegister(operation, number, after: earlier)
@@ -159,7 +160,7 @@ package struct HistoryChecker {
         return number
     }
 
-    private mutating func invoke(_ value: [UInt8], of key: Key, _ number: Int) {
+    private mutating func invoke(_ value: [UInt8], of key: GrepvineKey, _ number: Int) {
         let previous = writers.updateValue(number, forKey: ValueBytes(bytes: value))
         precondition(previous == nil, "every written value must be unique")
         for form in [value, EncodedValues.text(of: value)] {
@@ -167,11 +168,11 @@ package struct HistoryChecker {
         }
     }
 
-    private mutating func add(_ removal: Removal, to key: Key) {
+    private mutating func add(_ removal: Removal, to key: GrepvineKey) {
         keys[key, default: KeyHistory()].removals.append(removal)
     }
 
-    package mutating func complete(_ number: Int, _ outcome: Outcome, at time: WallTime) {
+    package mutating func complete(_ number: Int, _ outcome: Outcome, at time: GrepvineTime) {
         guard !calls[number].hasEnded else { return }
         calls[number].hasEnded = true
         completed += 1
@@ -193,7 +194,9 @@ package struct HistoryChecker {
     }
 
     /// Checks a read that was performed as part of another request, such as a grep.
-    package mutating func checkRead(_ number: Int, found entry: Entry?, at time: WallTime) {
+    package mutating func checkRead(
+        _ number: Int, found entry: GrepvineEntry?, at time: GrepvineTime
+    ) {
         guard !calls[number].hasEnded else { return }
         calls[number].hasEnded = true
         if let entry {
@@ -205,15 +208,19 @@ package struct HistoryChecker {
 
     /// Returns the newest version of a call's key that a QUORUM or ALL operation had returned when
     /// the call was invoked.
-    package func committedVersion(of call: Int) -> Version { calls[call].committedVersion }
+    package func committedVersion(of call: Int) -> GrepvineVersion { calls[call].committedVersion }
 
     /// The newest version of each key that a QUORUM or ALL operation has returned.
-    var committedVersions: [Key: Version] { keys.mapValues(\.committedVersion) }
+    var committedVersions: [GrepvineKey: GrepvineVersion] { keys.mapValues(\.committedVersion) }
 
-    func committedVersion(of key: Key) -> Version { keys[key]?.committedVersion ?? .zero }
+    func committedVersion(of key: GrepvineKey) -> GrepvineVersion {
+        keys[key]?.committedVersion ?? .zero
+    }
 
     /// Returns whether a key that has had a version can be absent at `time`.
-    func mayBeAbsent(_ key: Key, since version: Version, at time: WallTime) -> Bool {
+    func mayBeAbsent(_ key: GrepvineKey, since version: GrepvineVersion, at time: GrepvineTime)
+        -> Bool
+    {
         version == .zero || allowsEviction
             || keys[key]?.removals.last { $0.mayRemove(version, by: time + skew) } != nil
     }
@@ -224,7 +231,7 @@ package struct HistoryChecker {
     package func crashCount(of machine: Int) -> Int { crashCount[machine] ?? 0 }
 
     /// Returns whether any value written to the key starts with this line.
-    package func wasWritten(_ line: [UInt8], of key: Key) -> Bool {
+    package func wasWritten(_ line: [UInt8], of key: GrepvineKey) -> Bool {
         firstLines[ValueBytes(bytes: line)] == key
     }
 
@@ -236,7 +243,7 @@ package struct HistoryChecker {
 }
 
 extension HistoryChecker {
-    private mutating func checkValue(_ entry: Entry, _ number: Int, _ call: Call) {
+    private mutating func checkValue(_ entry: GrepvineEntry, _ number: Int, _ call: Call) {
         let key = call.operation.key
         guard case .get = call.operation.kind else {
             return reportViolation(
@@ -269,7 +276,7 @@ extension HistoryChecker {
         raiseCommittedVersion(key, to: entry.version)
     }
 
-    private mutating func checkOrigin(of entry: Entry, _ number: Int, _ call: Call) {
+    private mutating func checkOrigin(of entry: GrepvineEntry, _ number: Int, _ call: Call) {
         guard let writer = writers[ValueBytes(bytes: entry.value)],
             calls[writer].operation.key == call.operation.key
         else {
@@ -286,10 +293,10 @@ extension HistoryChecker {
     /// Checks a read that found no value. That is valid only if no QUORUM or ALL operation had
     /// returned a version of the key, or if a delete or expiry at or above the newest such version
     /// explains it.
-    private mutating func checkMiss(_ number: Int, _ call: Call, at time: WallTime) {
+    private mutating func checkMiss(_ number: Int, _ call: Call, at time: GrepvineTime) {
         guard call.operation.mustSeeCommitted, call.committedVersion > .zero else { return }
         guard !allowsEviction || evictsOnlyExpiring else { return }
-        let latest = allowsEviction ? WallTime(milliseconds: .max) : time + skew
+        let latest = allowsEviction ? GrepvineTime(milliseconds: .max) : time + skew
         let key = call.operation.key
         let reasons = (keys[key]?.removals ?? []).filter {
             $0.mayRemove(call.committedVersion, by: latest)
@@ -307,7 +314,7 @@ extension HistoryChecker {
     }
 
     private mutating func checkWrite(
-        _ receipt: WriteReceipt, _ number: Int, _ call: Call, at time: WallTime
+        _ receipt: GrepvineWriteReceipt, _ number: Int, _ call: Call, at time: GrepvineTime
     ) {
         let key = call.operation.key
         guard receipt.version > .zero else {
@@ -320,7 +327,7 @@ extension HistoryChecker {
         var needed = call.operation.level.repliesNeeded(of: receipt.owners)
         // An expiry change may run as an atomic command, which waits only for a majority.
         if case .expire = call.operation.kind {
-            needed = min(needed, Consistency.quorum.repliesNeeded(of: receipt.owners))
+            needed = min(needed, GrepvineConsistency.quorum.repliesNeeded(of: receipt.owners))
         }
         if receipt.acks < needed || receipt.acks > receipt.owners {
             reportViolation(
@@ -330,7 +337,7 @@ extension HistoryChecker {
         checkWrite(receipt.version, number, call)
     }
 
-    private mutating func checkWrite(_ version: Version, _ number: Int, _ call: Call) {
+    private mutating func checkWrite(_ version: GrepvineVersion, _ number: Int, _ call: Call) {
         if version <= call.committedVersion {
             reportViolation(
                 number, call,
@@ -340,7 +347,7 @@ extension HistoryChecker {
         raiseCommittedVersion(call.operation.key, to: version)
     }
 
-    private mutating func checkFailure(_ failure: Failure, _ number: Int, _ call: Call) {
+    private mutating func checkFailure(_ failure: GrepvineFailure, _ number: Int, _ call: Call) {
         if failure.isDefinite {
             discardRemoval(number, call.operation.key)
             switch call.operation.kind {
@@ -358,16 +365,18 @@ extension HistoryChecker {
         }
     }
 
-    private mutating func raiseCommittedVersion(_ key: Key, to version: Version) {
+    private mutating func raiseCommittedVersion(_ key: GrepvineKey, to version: GrepvineVersion) {
         let committedVersion = keys[key]?.committedVersion ?? .zero
         keys[key, default: KeyHistory()].committedVersion = max(committedVersion, version)
     }
 
-    private mutating func discardRemoval(_ call: Int, _ key: Key) {
+    private mutating func discardRemoval(_ call: Int, _ key: GrepvineKey) {
         keys[key]?.removals.removeAll { $0.call == call }
     }
 
-    private mutating func setRemovalVersion(_ call: Int, _ key: Key, _ version: Version) {
+    private mutating func setRemovalVersion(
+        _ call: Int, _ key: GrepvineKey, _ version: GrepvineVersion
+    ) {
         guard let index = keys[key]?.removals.firstIndex(where: { $0.call == call }) else { return }
         keys[key]?.removals[index].version = version
     }

@@ -5,18 +5,18 @@ import GrepvineDistCore
 struct QuorumGrepChecker {
     /// The clients' knowledge of the writes when a grep began.
     struct Start {
-        let time: WallTime
+        let time: GrepvineTime
         /// The newest version of each key that a QUORUM or ALL operation had returned.
-        let committed: [Key: Version]
+        let committed: [GrepvineKey: GrepvineVersion]
     }
 
     /// The text and the expiry of one version.
     private struct Document {
         let text: [UInt8]
-        let expiry: WallTime?
+        let expiry: GrepvineTime?
 
         /// Keeps only the start of the value, because padding follows the words.
-        init(_ value: [UInt8], expiry: WallTime?) {
+        init(_ value: [UInt8], expiry: GrepvineTime?) {
             (text, self.expiry) = (Array(value.prefix(textLength)), expiry)
         }
     }
@@ -25,7 +25,7 @@ struct QuorumGrepChecker {
         /// Nil for a delete or a change of the expiry.
         let document: Document?
         /// Nil while the client does not know it.
-        var version: Version?
+        var version: GrepvineVersion?
         let isDelete: Bool
     }
 
@@ -33,12 +33,12 @@ struct QuorumGrepChecker {
     static let textLength = 100
 
     /// The writes of each key by call number, without those that certainly reached no replica.
-    private var writes: [Key: [Int: Write]] = [:]
-    private var documents: [Key: [Version: Document]] = [:]
-    private var deletes: [Key: Set<Version>] = [:]
+    private var writes: [GrepvineKey: [Int: Write]] = [:]
+    private var documents: [GrepvineKey: [GrepvineVersion: Document]] = [:]
+    private var deletes: [GrepvineKey: Set<GrepvineVersion>] = [:]
     /// The versions of acknowledged exchanges. The commands of one Paxos round share a version,
     /// and their replies do not show which of them wrote its value.
-    private var roundVersions: [Key: Set<Version>] = [:]
+    private var roundVersions: [GrepvineKey: Set<GrepvineVersion>] = [:]
 
     mutating func invoke(_ operation: HistoryChecker.Operation, _ call: Int) {
         let document: Document?
@@ -52,7 +52,7 @@ struct QuorumGrepChecker {
             document: document, isDelete: operation.kind == .delete)
     }
 
-    mutating func complete(_ call: Int, of key: Key, _ outcome: HistoryChecker.Outcome) {
+    mutating func complete(_ call: Int, of key: GrepvineKey, _ outcome: HistoryChecker.Outcome) {
         switch outcome {
         case .entry(let entry?):
             documents[key, default: [:]][entry.version] = Document(
@@ -68,7 +68,8 @@ struct QuorumGrepChecker {
         }
     }
 
-    private mutating func acknowledge(_ call: Int, of key: Key, _ version: Version) {
+    private mutating func acknowledge(_ call: Int, of key: GrepvineKey, _ version: GrepvineVersion)
+    {
         writes[key]?[call]?.version = version
         if writes[key]?[call]?.isDelete == true { deletes[key, default: []].insert(version) }
         if let document = writes[key]?[call]?.document {
@@ -77,7 +78,7 @@ struct QuorumGrepChecker {
     }
 
     /// Returns the documents of which a version holds one. Nil stands for any other content.
-    private func candidates(for version: Version, of key: Key) -> [Document?] {
+    private func candidates(for version: GrepvineVersion, of key: GrepvineKey) -> [Document?] {
         if let document = documents[key]?[version] { return [document] }
         guard roundVersions[key]?.contains(version) == true else { return [nil] }
         return (writes[key] ?? [:]).values.filter { $0.version ?? version == version }
@@ -85,7 +86,7 @@ struct QuorumGrepChecker {
     }
 
     /// Returns the fault of a hit, or nil if it is valid.
-    func fault(of hit: DocumentHit, _ query: GrepQuery, _ start: Start, skew: Duration) -> String? {
+    func fault(of hit: GrepHit, _ query: GrepQuery, _ start: Start, skew: Duration) -> String? {
         if let committed = start.committed[hit.key], hit.version < committed {
             return "returned \(hit.version) of \(hit.key), which \(committed) had superseded"
         }
@@ -124,7 +125,8 @@ struct QuorumGrepChecker {
     /// be newer explains its absence.
     ///
     /// - Parameter end: The latest time that a node's clock may have shown during the grep.
-    func mustFind(_ key: Key, _ query: GrepQuery, _ start: Start, end: WallTime) -> Bool {
+    func mustFind(_ key: GrepvineKey, _ query: GrepQuery, _ start: Start, end: GrepvineTime) -> Bool
+    {
         func isFound(_ document: Document?) -> Bool {
             guard let document, document.expiry.map({ $0 > end }) ?? true else { return false }
             return Self.selects(query, document)

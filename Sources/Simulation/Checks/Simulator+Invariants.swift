@@ -10,7 +10,9 @@ extension Simulator {
     /// Checks that every ack of a write is backed by an owner (rule W1). When the reply is sent,
     /// each acknowledging owner must hold that version or a newer one, unless it has lost data since
     /// the call was invoked or the partition has moved away from it.
-    func checkAcks(_ receipt: WriteReceipt, of key: Key, _ call: ClientCall, _ number: Int) {
+    func checkAcks(
+        _ receipt: GrepvineWriteReceipt, of key: GrepvineKey, _ call: ClientCall, _ number: Int
+    ) {
         guard receipt.version > .zero,
             let topology = machines[call.machine].process?.node.topology
         else { return }
@@ -37,13 +39,16 @@ extension Simulator {
     /// Whether a machine holds a version or a newer one, or may have lost it since the call was
     /// invoked, in a crash or at the end of a lease.
     func mayHold(
-        _ version: Version, of key: Key, _ machine: SimulatedMachine, since call: ClientCall
+        _ version: GrepvineVersion, of key: GrepvineKey, _ machine: SimulatedMachine,
+        since call: ClientCall
     ) -> Bool {
         checker.crashCount(of: machine.index) > call.crashCounts[machine.index]
             || holds(version, of: key, machine)
     }
 
-    private func holds(_ version: Version, of key: Key, _ machine: SimulatedMachine) -> Bool {
+    private func holds(_ version: GrepvineVersion, of key: GrepvineKey, _ machine: SimulatedMachine)
+        -> Bool
+    {
         guard let process = machine.process else { return false }
         return key.bytes.withUnsafeBytes { bytes in
             let record = process.node.store.find(key)
@@ -75,7 +80,7 @@ extension Simulator {
         return replicaDivergence()
     }
 
-    private func quiescenceBlocker(of node: borrowing Node) -> String? {
+    private func quiescenceBlocker(of node: Node) -> String? {
         guard let topology = node.topology else { return "has not joined a cluster" }
         let members = machinesInService
         if topology.digest != members[0].process?.node.topology?.digest {
@@ -190,7 +195,7 @@ extension Simulator {
 
     /// Whether the value of a final read has an expiry, or an owner has evicted it since. A full
     /// node also evicts without clients, when it writes the tombstones of expired values.
-    private func mayBeGoneSinceFinalRead(_ key: Key) -> Bool {
+    private func mayBeGoneSinceFinalRead(_ key: GrepvineKey) -> Bool {
         guard let entry = finalEntries[key] ?? nil else { return false }
         guard entry.expiry == nil else { return true }
         guard checker.allowsEviction, !checker.evictsOnlyExpiring else { return false }
@@ -224,7 +229,7 @@ extension Simulator {
         let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
         for (key, read) in grep.reads.sorted(by: { $0.key < $1.key }) {
             let entry = hits[key].map { hit in
-                Entry(
+                GrepvineEntry(
                     value: hit.lines.flatMap { $0.bytes + ($0.hasLineFeed ? [10] : []) },
                     contentType: .text, version: hit.version, expiry: nil, mayBeStale: true)
             }
@@ -235,7 +240,7 @@ extension Simulator {
 
     /// Checks that each grep hit comes from a value that a client wrote. Hits may be stale while
     /// faults are active.
-    func checkOrigin(of hits: [DocumentHit], _ call: Int) {
+    func checkOrigin(of hits: [GrepHit], _ call: Int) {
         for hit in hits where KeyValueWorkload.owns(hit.key) {
             for line in hit.lines where line.number == 1 {
                 if !checker.wasWritten(line.bytes, of: hit.key) {
@@ -285,11 +290,11 @@ extension Simulator {
     private func chunkMismatch(on machine: SimulatedMachine) -> String? {
         guard let process = machine.process else { return nil }
         let time = process.node.now.wall
-        var (listed, stored): (Set<Key>, Set<Key>) = ([], [])
+        var (listed, stored): (Set<GrepvineKey>, Set<GrepvineKey>) = ([], [])
         for partition in Partition.all where process.node.store.digest(of: partition) != .empty {
             _ = process.node.store.scan(in: partition) { view in
                 guard view.isLive(at: time) else { return true }
-                if view.contentType.isChunk { stored.insert(Key(Array(view.key))) }
+                if view.contentType.isChunk { stored.insert(GrepvineKey(Array(view.key))) }
                 guard view.contentType.isChunked else { return true }
                 let root = view.record
                 for name in RootRecord.chunkNames(in: root.value) {
@@ -306,7 +311,7 @@ extension Simulator {
     }
 
     /// Whether some owner stores the key as a chunked collection.
-    func isChunked(_ key: Key) -> Bool {
+    func isChunked(_ key: GrepvineKey) -> Bool {
         machines.compactMap(\.process).contains {
             $0.node.store.find(key)?.contentType.isChunked ?? false
         }
@@ -323,7 +328,7 @@ extension Simulator {
     /// Returns a stored record as it was written. An unreadable record is a violation.
     func original(of view: RecordView, in process: SimulatedProcess) -> Record {
         if let original = process.node.store.original(of: view) { return original.record }
-        let key = Key(Array(view.key))
+        let key = GrepvineKey(Array(view.key))
         violations.append("\(process.node.configuration.name) cannot read its value of \(key)")
         return .tombstone(key, view.version)
     }

@@ -5,7 +5,7 @@ import GrepvineStorage
 
 /// The newest write of a key that was acknowledged at QUORUM or ALL.
 struct AcknowledgedWrite {
-    let version: Version
+    let version: GrepvineVersion
     /// The number of the `ClientCall`.
     let call: Int
 }
@@ -29,7 +29,7 @@ extension Simulator {
 
     /// Checks that no more owners lack the write than the topology's quorums allow for.
     private func checkOwners(
-        hold write: AcknowledgedWrite, of key: Key, in topology: Topology, rule: String
+        hold write: AcknowledgedWrite, of key: GrepvineKey, in topology: Topology, rule: String
     ) {
         let owners = topology.establishedOwners(of: Partition(of: key))
         let holders = owners.compactMap(machine(of:)).filter {
@@ -148,9 +148,9 @@ extension Simulator {
 /// The state that a majority of a key's owners shared before the joint phase of a move.
 struct Handover {
     /// The versions that a majority has stored at the start of some epoch, the latest last.
-    var versions: [Version] = []
+    var versions: [GrepvineVersion] = []
     /// The ballot that a majority had promised when the joint phase began.
-    var ballot: Version?
+    var ballot: GrepvineVersion?
     /// The epoch in which the joint phase began.
     var epoch: UInt64 = 0
 }
@@ -207,7 +207,8 @@ extension Simulator {
     }
 
     /// The value on which a majority of these nodes agree; nil if there is none.
-    private func majority(of owners: [NodeID], _ value: (SimulatedProcess) -> Version?) -> Version?
+    private func majority(of owners: [NodeID], _ value: (SimulatedProcess) -> GrepvineVersion?)
+        -> GrepvineVersion?
     {
         let values = owners.compactMap { machine(of: $0)?.process.flatMap(value) }
         return values.first { candidate in values.count { $0 == candidate } * 2 > owners.count }

@@ -9,13 +9,13 @@ extension Simulator {
 
     /// Overfills the memory of a healthy cluster with values that are never read, and reads one key
     /// after each write. That key may go only if little else can be evicted.
-    func checkPopularKey(readAt level: Consistency, through machine: SimulatedMachine) {
-        let key: Key = "{popular}"
+    func checkPopularKey(readAt level: GrepvineConsistency, through machine: SimulatedMachine) {
+        let key: GrepvineKey = "{popular}"
         guard let limit = plan.evictingMemory, let topology = machine.process?.node.topology
         else { return }
         let owners = topology.owners(of: Partition(of: key)).compactMap(self.machine(of:))
         let value = (0..<Self.unreadValueSize).map { _ in UInt8(truncatingIfNeeded: random.next()) }
-        func isHeld(_ key: Key) -> Bool {
+        func isHeld(_ key: GrepvineKey) -> Bool {
             owners.allSatisfy { $0.process?.node.store.find(key)?.isTombstone == false }
         }
         func submit(_ request: Request) {
@@ -23,13 +23,15 @@ extension Simulator {
             drive(machine.index) { $0.handle(.request(request, id, deadline: nil), at: $1) }
             run(until: now + Self.second / 100)
         }
-        func write(_ key: Key) {
+        func write(_ key: GrepvineKey) {
             submit(.set(key, value: value, .bytes, .after(.seconds(3600)), .quorum))
         }
         write(key)
         for _ in 0..<20 { submit(.get(key, level, atLeast: nil)) }
         guard isHeld(key) else { return }
-        let unread = (0..<limit / Self.unreadValueSize * 5 / 4).map { Key("{popular}\($0)") }
+        let unread = (0..<limit / Self.unreadValueSize * 5 / 4).map {
+            GrepvineKey("{popular}\($0)")
+        }
         for next in unread where isHeld(key) {
             write(next)
             submit(.get(key, level, atLeast: nil))

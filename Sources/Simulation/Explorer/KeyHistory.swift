@@ -48,7 +48,7 @@ struct KeyHistory {
             let letter = KeyOperation.letter(call.number)[0]
             // The reply of a pop names its key.
             guard !call.isCertain, letters.count(where: { $0 == letter }) == 1,
-                !KeyOperation.keys.contains(Key([letter]))
+                !KeyOperation.keys.contains(GrepvineKey([letter]))
             else { return nil }
             return values.filter { $0.contains(letter) }
         }

@@ -29,13 +29,13 @@ struct KeyOperation: Hashable, CustomStringConvertible {
         var hasLevel: Bool { [.get, .set, .delete, .expire, .persist, .keep].contains(self) }
     }
 
-    static let keys: [Key] = ["x", "y"]
+    static let keys: [GrepvineKey] = ["x", "y"]
 
     var kind: Kind
     /// The index in `keys`.
     var key: Int
     var node: Int
-    var level = Consistency.quorum
+    var level = GrepvineConsistency.quorum
 
     /// The calls that the client sends on one connection without waiting for a reply.
     var calls: [KeyOperation] {
@@ -53,7 +53,7 @@ struct ModelValue: Hashable, CustomStringConvertible {
     /// The letters of a string or the elements of a list; empty if the key has no value.
     var letters: [UInt8] = []
     var isList = false
-    var expiry: WallTime?
+    var expiry: GrepvineTime?
 
     var exists: Bool { !letters.isEmpty }
 
@@ -65,7 +65,7 @@ struct ModelValue: Hashable, CustomStringConvertible {
 }
 
 extension ModelValue {
-    init(_ bytes: some Sequence<UInt8>, _ type: ContentType, expiry: WallTime?) {
+    init(_ bytes: some Sequence<UInt8>, _ type: GrepvineContentType, expiry: GrepvineTime?) {
         let letters = bytes.filter { Character(Unicode.Scalar($0)).isLetter }
         self.init(letters: letters, isList: type == .list, expiry: expiry)
     }
@@ -93,19 +93,20 @@ extension KeyOperation {
     /// Parses the words of `description` after the node.
     init?(_ words: [String], at node: Int) {
         guard words.count == 2 || words.dropFirst(2) == ["all"],
-            let kind = Kind(rawValue: words[0]), let key = Self.keys.firstIndex(of: Key(words[1]))
+            let kind = Kind(rawValue: words[0]),
+            let key = Self.keys.firstIndex(of: GrepvineKey(words[1]))
         else { return nil }
         self.init(kind: kind, key: key, node: node, level: words.count == 2 ? .quorum : .all)
     }
 
     static func letter(_ number: Int) -> [UInt8] { [alphabet[number % alphabet.count]] }
 
-    private static func expiry(_ number: Int) -> WallTime {
-        WallTime(milliseconds: Simulator.epoch + 86_400_000 + Int64(number))
+    private static func expiry(_ number: Int) -> GrepvineTime {
+        GrepvineTime(milliseconds: Simulator.epoch + 86_400_000 + Int64(number))
     }
 
     /// Returns the request of a call. For `watch` it is the last one.
-    func input(_ number: Int, watched: Version) -> Input {
+    func input(_ number: Int, watched: GrepvineVersion) -> Input {
         let (name, other, letter) = (Self.keys[key], Self.keys[1 - key], Self.letter(number))
         func command(_ name: String, _ arguments: [UInt8]...) -> [[UInt8]] {
             [Array(name.utf8)] + arguments

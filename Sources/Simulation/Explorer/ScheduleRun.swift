@@ -9,7 +9,7 @@ final class ScheduleRun {
         let request: Int
         var call: KeyHistory.Call
         /// The reply to WATCH.
-        var version: Version?
+        var version: GrepvineVersion?
 
         var hasSentWrite: Bool { call.operation.kind != .watch || call.watched != nil }
     }
@@ -25,9 +25,9 @@ final class ScheduleRun {
     private var hasLostData = false
     private var violation: Violation?
     /// For each key, the last `agreedRecord` and the position of its latest read in the history.
-    private var agreed: [(version: Version, repeated: Int?)?] = [nil, nil]
+    private var agreed: [(version: GrepvineVersion, repeated: Int?)?] = [nil, nil]
     private var transcript: [String]?
-    private var loggedVersions: [[Version?]] = [[], []]
+    private var loggedVersions: [[GrepvineVersion?]] = [[], []]
 
     /// The round trips in which any operation must succeed in the calm phase. Each takes 2 ms.
     private static let maxRoundTrips = 150
@@ -289,7 +289,7 @@ final class ScheduleRun {
         for kind in [KeyOperation.Kind.set, .get] {
             complete([0, 1].map { KeyOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
         }
-        func newest() -> [Version?] {
+        func newest() -> [GrepvineVersion?] {
             KeyOperation.keys.map { cluster.versions(of: $0).compactMap { $0 }.max() }
         }
         let before = newest()

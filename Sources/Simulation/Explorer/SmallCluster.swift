@@ -13,7 +13,7 @@ final class SmallCluster {
     final class Process {
         var node: Node
 
-        init(_ node: consuming Node) { self.node = node }
+        init(_ node: Node) { self.node = node }
     }
 
     private struct Frame {
@@ -51,7 +51,7 @@ final class SmallCluster {
     private static let members = (0..<4).map {
         Member(
             id: NodeID(high: UInt64($0 + 1), low: 1), name: "n\($0)",
-            address: Address(host: "10.0.0.\($0 + 1)", port: 7946), bootEpoch: 1, zone: "")
+            address: GrepvineAddress(host: "10.0.0.\($0 + 1)", port: 7946), bootEpoch: 1, zone: "")
     }
 
     /// The first topology by the numbers of nodes and replicas.
@@ -125,7 +125,7 @@ final class SmallCluster {
         let skew = schedule.options.contains(.skew) ? 20 * node : 0
         return MonotonicAndWallTime(
             instant: Instant(nanoseconds: Int64(now) * 1_000_000),
-            wall: WallTime(milliseconds: Simulator.epoch + Int64(now + skew)))
+            wall: GrepvineTime(milliseconds: Simulator.epoch + Int64(now + skew)))
     }
 
     private subscript(link: Link) -> [Frame] {
@@ -145,7 +145,7 @@ final class SmallCluster {
                 seed: states[node].bootEpoch << 8 | UInt64(node), now: clocks(of: node),
                 segmentLog: disks[node], persisted: disks[node]?.read(bugs: PlantedBugs())))
         processes[node] = process
-        disks[node]?.writeCheckpoint(of: &process.node, leavesFiles: false)
+        disks[node]?.writeCheckpoint(of: process.node, leavesFiles: false)
         for link in links where link.source == node || link.target == node { connect(link) }
         deliverBackground()
     }
@@ -176,7 +176,7 @@ final class SmallCluster {
         else { preconditionFailure("the plan that moves x from n\(owner) is invalid") }
         for node in processes.indices {
             step(node) {
-                $0.context.events.append(.topologyDecided(plan))
+                $0.context.emit(.topologyDecided(plan))
                 $0.handle(.wake, at: $1)
             }
         }
@@ -185,22 +185,22 @@ final class SmallCluster {
     }
 
     /// Calls `body` with a running node.
-    func drive(_ node: Int, _ body: (inout Node, MonotonicAndWallTime) -> Void) {
+    func drive(_ node: Int, _ body: (Node, MonotonicAndWallTime) -> Void) {
         causeCount += 1
         cause = causeCount
         step(node, body)
         deliverBackground()
     }
 
-    private func step(_ node: Int, _ body: (inout Node, MonotonicAndWallTime) -> Void) {
+    private func step(_ node: Int, _ body: (Node, MonotonicAndWallTime) -> Void) {
         guard let process = processes[node] else { return }
         let time = process.node.advanceClock(clocks(of: node))
         process.node.now = time
-        body(&process.node, time)
+        body(process.node, time)
         if let disk = disks[node] {
-            disk.write(&process.node)
+            disk.write(process.node)
             if process.node.replica.needsCheckpoint(process.node.context) {
-                disk.writeCheckpoint(of: &process.node, leavesFiles: false)
+                disk.writeCheckpoint(of: process.node, leavesFiles: false)
             }
         }
         for effect in process.node.effects { perform(effect, of: node) }
@@ -349,11 +349,15 @@ final class SmallCluster {
     }
 
     /// The key's version on each node.
-    func versions(of key: Key) -> [Version?] { processes.map { $0?.node.store.find(key)?.version } }
+    func versions(of key: GrepvineKey) -> [GrepvineVersion?] {
+        processes.map { $0?.node.store.find(key)?.version }
+    }
 
     /// A record that a read at QUORUM could return now, without deciding an open write: one that a
     /// quorum holds, or the `known` one while a quorum holds nothing newer.
-    func agreedRecord(of key: Key, known: Version?) -> (version: Version, value: ModelValue)? {
+    func agreedRecord(of key: GrepvineKey, known: GrepvineVersion?) -> (
+        version: GrepvineVersion, value: ModelValue
+    )? {
         let partition = Partition(of: key)
         var records: [RecordView] = []
         for case let process? in processes where process.node.context.epoch == 1 {

@@ -425,7 +425,7 @@ package struct SimulationPlan: Sendable {
 
     /// Returns a node's configuration. Gossip and anti-entropy intervals are short, so that a few
     /// virtual seconds contain many rounds.
-    func configuration(of node: Int, addresses: [Address]) -> NodeConfiguration {
+    func configuration(of node: Int, addresses: [GrepvineAddress]) -> NodeConfiguration {
         var configuration = NodeConfiguration()
         configuration.cluster = "simulated"
         configuration.name = "n\(node)"

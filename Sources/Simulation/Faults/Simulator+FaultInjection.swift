@@ -287,7 +287,7 @@ extension Simulator {
     /// Restarts an owner that lacks a value which its links need two operation timeouts to carry.
     /// Recovery, a hint or anti-entropy must deliver the value, and come to an end (rule A4).
     func checkSlowTransfer() {
-        let key: Key = "large"
+        let key: GrepvineKey = "large"
         guard plan.bandwidth != nil, plan.memoryLimit == nil, violations.isEmpty,
             let topology = machinesInService[0].process?.node.topology,
             case let owners = topology.owners(of: Partition(of: key)).compactMap(machine(of:)),

@@ -44,7 +44,7 @@ extension Simulator {
                 prefix: "power\(round):", kind: random.pick([.list, .hash, .set, .sortedSet]))
             for _ in 0..<random.pick([3, 30]) { write(&writes) }
             wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
-            let partition = Partition(of: Key(writes.collectionKey))
+            let partition = Partition(of: GrepvineKey(writes.collectionKey))
             let owners = owners(of: partition)
             let odd = random.pick(owners)
             writeWithoutSyncs(&writes, odd: odd, mayLag: owners.count > 2)

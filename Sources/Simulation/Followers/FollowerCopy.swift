@@ -19,9 +19,9 @@ struct FollowerCopy {
         let isWithinStream: Bool
     }
 
-    private(set) var states: [Key: State] = [:]
+    private(set) var states: [GrepvineKey: State] = [:]
     /// The version up to which FLUSHALL has removed all keys.
-    private(set) var flushed = Version.zero
+    private(set) var flushed = GrepvineVersion.zero
 
     mutating func apply(_ change: GrepvineChange, stream: Int) -> Anomaly? {
         guard change.version > flushed else {
@@ -38,9 +38,11 @@ struct FollowerCopy {
     }
 
     /// Returns the version up to which the copy has the key's changes.
-    func version(of key: Key) -> Version { max(states[key]?.change.version ?? .zero, flushed) }
+    func version(of key: GrepvineKey) -> GrepvineVersion {
+        max(states[key]?.change.version ?? .zero, flushed)
+    }
 
-    mutating func flush(upTo version: Version) {
+    mutating func flush(upTo version: GrepvineVersion) {
         flushed = max(flushed, version)
         states = states.filter { $0.value.change.version > version }
     }
@@ -61,13 +63,13 @@ struct FinalKeyState {
     /// Whether the copy must have the stored value even if it has no earlier version of the key.
     var isRequired = false
     /// The newest write that began after the follower's start and was acknowledged at QUORUM.
-    var acknowledged = Version.zero
+    var acknowledged = GrepvineVersion.zero
     /// The version above which writes may have been lost after their delivery, because no quorum
     /// had them; nil if the run has lost no write.
-    var mayLoseAbove: Version?
+    var mayLoseAbove: GrepvineVersion?
     var mayBeEvicted = false
     /// The latest time that a node's clock may show.
-    var time = WallTime(milliseconds: 0)
+    var time = GrepvineTime(milliseconds: 0)
 
     /// The stored value, unless it may have expired.
     var live: Record? { stored.flatMap { $0.isLive(at: time) ? $0 : nil } }
@@ -82,7 +84,7 @@ extension FollowerCopy {
         case differs(String)
     }
 
-    func compare(_ key: Key, with final: FinalKeyState, for query: ChangeQuery) -> Verdict {
+    func compare(_ key: GrepvineKey, with final: FinalKeyState, for query: ChangeQuery) -> Verdict {
         let known = states[key]?.change
         let version = version(of: key)
         if query.grep == nil, version < final.acknowledged {
@@ -97,7 +99,9 @@ extension FollowerCopy {
         return known != nil && isLost == true ? .hasLostVersion : .differs(mismatch)
     }
 
-    private static func mismatch(ofHit version: Version?, with final: FinalKeyState) -> String? {
+    private static func mismatch(ofHit version: GrepvineVersion?, with final: FinalKeyState)
+        -> String?
+    {
         guard let live = final.live, final.isRequired, version != live.version else { return nil }
         return "missed the match in \(live.version)"
     }

@@ -275,8 +275,8 @@ extension FollowerWorkload {
         guard let value = change.value else { return }
         // A value is checked like a read at ONE, which may be late but must have been written.
         let read = simulator.checker.invoke(
-            .init(.get, change.key, .one), at: WallTime(milliseconds: 0))
-        let entry = Entry(
+            .init(.get, change.key, .one), at: GrepvineTime(milliseconds: 0))
+        let entry = GrepvineEntry(
             value: value, contentType: .text, version: change.version, expiry: change.expiry,
             mayBeStale: true)
         simulator.checker.checkRead(read, found: entry, at: simulator.wall)
@@ -405,7 +405,7 @@ extension FollowerWorkload {
 
     /// Checks that a write reaches a connected follower without waiting for any timer.
     private func checkPromptDelivery(to follower: SimulatedFollower) {
-        let key = Key(follower.prefix + Array("-\(follower.name)".utf8))
+        let key = GrepvineKey(follower.prefix + Array("-\(follower.name)".utf8))
         let value = Array("\(key) \(follower.query.grep?.pattern ?? "")".utf8)
         let write = HistoryChecker.Operation(.set(value: value, expiry: nil), key, .quorum)
         simulator.call(write, of: 0, at: simulator.random.pick(simulator.machinesInService))
@@ -420,7 +420,8 @@ extension FollowerWorkload {
     /// its stream was opened, except those that have been overwritten since.
     ///
     /// After a restart the only remaining journal may still lack such a write, which is then late.
-    private func check(_ follower: SimulatedFollower, has writes: [Key: AcknowledgedWrite]) {
+    private func check(_ follower: SimulatedFollower, has writes: [GrepvineKey: AcknowledgedWrite])
+    {
         guard follower.machinesWithoutHistory.isEmpty, simulator.plan.journalMemory == nil else {
             return
         }
@@ -464,7 +465,9 @@ extension FollowerWorkload {
 
     /// Returns the version above which the cluster may have lost writes of a key, because no quorum
     /// had them; nil if it has lost none since the follower's start.
-    private func mayLoseAbove(_ key: Key, for follower: SimulatedFollower) -> Version? {
+    private func mayLoseAbove(_ key: GrepvineKey, for follower: SimulatedFollower)
+        -> GrepvineVersion?
+    {
         let mayLoseWrites =
             !follower.machinesWithoutHistory.isEmpty || simulator.plan.topologyScript != nil
             || simulator.plan.evictingMemory != nil || simulator.plan.maxTombstoneBytes != nil
@@ -477,8 +480,8 @@ extension FollowerWorkload {
     }
 
     /// Returns the values that the members hold.
-    private func finalKeyStates() -> [Key: FinalKeyState] {
-        var states: [Key: FinalKeyState] = [:]
+    private func finalKeyStates() -> [GrepvineKey: FinalKeyState] {
+        var states: [GrepvineKey: FinalKeyState] = [:]
         for process in simulator.machinesInService.compactMap(\.process) {
             for partition in Partition.all where process.node.store.keys(in: partition) > 0 {
                 _ = process.node.store.scan(in: partition) { view in
@@ -494,7 +497,7 @@ extension FollowerWorkload {
         return states.filter { !InternalKey.contains($0.key.bytes) }
     }
 
-    private func compare(_ follower: SimulatedFollower, with states: [Key: FinalKeyState]) {
+    private func compare(_ follower: SimulatedFollower, with states: [GrepvineKey: FinalKeyState]) {
         let keys = Set(states.keys).union(follower.copy.states.keys).union(
             simulator.acknowledgedWrites.keys)
         for key in keys.sorted() where key.bytes.starts(with: follower.prefix) {
@@ -535,7 +538,7 @@ extension FollowerWorkload {
     /// Checks the deliveries against the history of the writes, all of which have ended.
     private func checkDeliveries() {
         let history = simulator.checker.quorumGreps
-        let start = QuorumGrepChecker.Start(time: WallTime(milliseconds: 0), committed: [:])
+        let start = QuorumGrepChecker.Start(time: GrepvineTime(milliseconds: 0), committed: [:])
         let faults =
             deliveredChanges.compactMap(history.fault(of:))
             + deliveredHits.compactMap { history.fault(of: $0.hit, $0.query, start, skew: .zero) }

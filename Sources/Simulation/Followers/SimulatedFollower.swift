@@ -76,7 +76,7 @@ final class FollowerConnection {
     var isListing = false
     var isCaughtUp = false
     /// The writes that were acknowledged before the stream was opened; nil once it has caught up.
-    var earlierWrites: [Key: AcknowledgedWrite]?
+    var earlierWrites: [GrepvineKey: AcknowledgedWrite]?
     var requestCount: UInt64 = 0
     /// The time in nanoseconds at which the unanswered request was sent; nil if there is none.
     var waitingSince: Int64?

@@ -52,8 +52,8 @@ final class GossipSimulator {
         NodeID(high: FastHash.fold(UInt64(index) &+ 1, 0x9e37_79b9_7f4a_7c15), low: UInt64(index))
     }
 
-    static func address(_ index: Int) -> Address {
-        Address(host: "10.0.\(index / 250).\(index % 250)", port: UInt16(7000 + index))
+    static func address(_ index: Int) -> GrepvineAddress {
+        GrepvineAddress(host: "10.0.\(index / 250).\(index % 250)", port: UInt16(7000 + index))
     }
 
     static func index(of id: NodeID) -> Int { Int(id.low) }

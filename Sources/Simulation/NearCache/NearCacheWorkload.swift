@@ -60,7 +60,7 @@ final class NearCacheWorkload {
     }
 
     /// Reads a key that has missed, from its owner or the client's proxy.
-    private func fill(_ key: Key, in client: SimulatedNearCache) {
+    private func fill(_ key: GrepvineKey, in client: SimulatedNearCache) {
         guard client.cache.wantsFill(of: key, at: instant), let link = link(for: key, of: client)
         else { return }
         client.lastRequest += 1
@@ -113,7 +113,8 @@ final class NearCacheWorkload {
         simulator.queue.add(.nearCache(.turn(client: client.client)), at: simulator.now + delay)
     }
 
-    private func link(for key: Key, of client: SimulatedNearCache) -> SimulatedTrackingLink? {
+    private func link(for key: GrepvineKey, of client: SimulatedNearCache) -> SimulatedTrackingLink?
+    {
         if client.usesProxy, let link = client.links.first { return link }
         var candidates = simulator.machines.filter { $0.process != nil }
         // The topology of any node, which may be stale.
@@ -148,7 +149,8 @@ final class NearCacheWorkload {
     }
 
     private func receive(
-        _ response: Response, _ number: UInt64, at time: WallTime, on link: SimulatedTrackingLink
+        _ response: Response, _ number: UInt64, at time: GrepvineTime,
+        on link: SimulatedTrackingLink
     ) {
         if link.poll.request == number { return apply(response, from: link) }
         guard let (key, call) = link.reads.removeValue(forKey: number) else { return }
@@ -214,8 +216,8 @@ final class NearCacheWorkload {
 extension NearCacheWorkload {
     /// Looks up every key, checks each hit, and returns the keys that missed.
     @discardableResult
-    private func checkHits(of client: SimulatedNearCache) -> [Key] {
-        var missed: [Key] = []
+    private func checkHits(of client: SimulatedNearCache) -> [GrepvineKey] {
+        var missed: [GrepvineKey] = []
         for key in simulator.workloadKeys {
             guard let hit = client.lookup(key, at: instant) else {
                 missed.append(key)
@@ -238,7 +240,9 @@ extension NearCacheWorkload {
         }
     }
 
-    private func fault(of hit: Entry?, _ key: Key, in client: SimulatedNearCache) -> String? {
+    private func fault(of hit: GrepvineEntry?, _ key: GrepvineKey, in client: SimulatedNearCache)
+        -> String?
+    {
         if simulator.blackouts > 0, isClusterTimeLagging { checker.timeLaggedAt = instant }
         let floor = checker.floor(
             of: key, for: client.client, maxStaleness: client.maxStaleness, at: instant)
@@ -303,7 +307,7 @@ extension NearCacheWorkload {
 
     /// The cached keys that have no expiry. A key that is cached as absent has one while an owner
     /// still stores its value, which that owner may serve until its own clock reaches the expiry.
-    private func lastingKeys(of client: SimulatedNearCache) -> [Key] {
+    private func lastingKeys(of client: SimulatedNearCache) -> [GrepvineKey] {
         simulator.workloadKeys.filter { key in
             guard let hit = client.lookup(key, at: instant) else { return false }
             if let hit { return hit.expiry == nil }
@@ -314,7 +318,7 @@ extension NearCacheWorkload {
         }
     }
 
-    private func checkPromptInvalidation(of key: Key) {
+    private func checkPromptInvalidation(of key: GrepvineKey) {
         let before = simulator.acknowledgedWrites[key]?.version
         let write = HistoryChecker.Kind.set(value: Array("\(key) changed".utf8), expiry: nil)
         simulator.call(

@@ -30,7 +30,7 @@ final class SimulatedNearCache {
     }
 
     /// Returns the result of a read, which is `.some(nil)` for an absent key, or nil for a miss.
-    func lookup(_ key: Key, at now: Instant) -> Entry?? {
+    func lookup(_ key: GrepvineKey, at now: Instant) -> GrepvineEntry?? {
         let (bytes, hash) = (key.bytes, cache.hash(of: key))
         return cache.lookup(bytes.span.bytes, hash: hash, atLeast: nil, at: now)
     }
@@ -46,7 +46,7 @@ final class SimulatedTrackingLink {
     var isOpen = true
     var poll = InvalidationPoll()
     /// The key of each read that awaits its response, and its number in the `HistoryChecker`.
-    var reads: [UInt64: (key: Key, call: Int)] = [:]
+    var reads: [UInt64: (key: GrepvineKey, call: Int)] = [:]
     /// Arrival time of the last message, in either direction.
     var lastArrival: Int64 = 0
 
@@ -65,7 +65,7 @@ enum NearCacheEvent {
     /// A request reaches the node; nil if the client has closed the connection.
     case request(Request?, number: UInt64, SimulatedTrackingLink)
     /// A response with the node's time reaches the client.
-    case response(Response, number: UInt64, WallTime, SimulatedTrackingLink)
+    case response(Response, number: UInt64, GrepvineTime, SimulatedTrackingLink)
     /// The client learns that the node's process has ended.
     case reset(SimulatedTrackingLink)
 

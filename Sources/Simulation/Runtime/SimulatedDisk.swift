@@ -54,26 +54,26 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     }
 
     /// Writes appended records to the log, as the server does before it sends output.
-    func write(_ node: inout Node) {
+    func write(_ node: Node) {
         guard node.replica.hasUnpersisted else { return }
-        append(&node)
+        append(node)
         if isSynced { sync() }
     }
 
     /// Writes appended records to the log, and loses them in a sync that fails.
     ///
     /// - Parameter writesCheckpoint: Whether the node wrongly writes a checkpoint afterwards.
-    func failSync(of node: inout Node, writesCheckpoint: Bool) {
+    func failSync(of node: Node, writesCheckpoint: Bool) {
         failsNextSync = false
-        append(&node)
-        if writesCheckpoint { replaceCheckpoint(of: &node, leavesFiles: false) }
+        append(node)
+        if writesCheckpoint { replaceCheckpoint(of: node, leavesFiles: false) }
         mayLackUnsyncedRecords = true
         for (serial, file) in files {
             files[serial]?.bytes.removeLast(file.bytes.count - file.synced)
         }
     }
 
-    private func append(_ node: inout Node) {
+    private func append(_ node: Node) {
         if let position = syncedEnd.take() { node.recordSync(upTo: position) }
         defer { writtenEnd = node.store.logEnd }
         node.drainLog { serial, offset, bytes in
@@ -94,13 +94,13 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     /// Syncs the log, writes a checkpoint and deletes the files that it makes obsolete.
     ///
     /// - Parameter leavesFiles: Simulates a crash between the checkpoint and the deletion.
-    func writeCheckpoint(of node: inout Node, leavesFiles: Bool) {
-        write(&node)
+    func writeCheckpoint(of node: Node, leavesFiles: Bool) {
+        write(node)
         sync()
-        replaceCheckpoint(of: &node, leavesFiles: leavesFiles)
+        replaceCheckpoint(of: node, leavesFiles: leavesFiles)
     }
 
-    private func replaceCheckpoint(of node: inout Node, leavesFiles: Bool) {
+    private func replaceCheckpoint(of node: Node, leavesFiles: Bool) {
         var (newCheckpoint, freed) = node.makeCheckpoint()
         newCheckpoint.wasSynced = isSynced
         newCheckpoint.machineBootID = machineBootID

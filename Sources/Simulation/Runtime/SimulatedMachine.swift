@@ -74,7 +74,7 @@ final class SimulatedProcess {
     /// The gossip keys; nil without encryption.
     let vault: KeyVault?
     /// For each busy key that is moving to this node, the epoch in which its joint phase began.
-    var joinedAt: [Key: UInt64] = [:]
+    var joinedAt: [GrepvineKey: UInt64] = [:]
     /// Outbound connections, by peer.
     var links: [NodeID: Link] = [:]
     /// The connections of Redis clients, oldest first.
@@ -98,11 +98,11 @@ final class SimulatedProcess {
     /// Whether the process exits once its pending effects are performed.
     var isStopping = false
     /// The state of each key that the trace has last shown.
-    var loggedStates: [Key: String] = [:]
+    var loggedStates: [GrepvineKey: String] = [:]
 
     /// State of the outbound connection to one peer.
     struct Link {
-        let address: Address
+        let address: GrepvineAddress
         var connection: SimulatedConnection?
         var failures = 0
         var isConnectScheduled = false
@@ -147,7 +147,7 @@ final class SimulatedConnection {
 
     init(
         caller: (machine: Int, boot: Int, peer: NodeID), callee: (machine: Int, boot: Int),
-        session: UInt64, address: Address
+        session: UInt64, address: GrepvineAddress
     ) {
         self.caller = caller
         self.callee = callee

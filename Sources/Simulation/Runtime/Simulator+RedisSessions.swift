@@ -67,7 +67,7 @@ extension Simulator {
     }
 
     func execute(_ session: SimulatedRedisSession, _ process: SimulatedProcess) {
-        session.connection.receive(&session.input, node: &process.node, output: &session.output)
+        session.connection.receive(&session.input, node: process.node, output: &session.output)
         session.isPaused = !session.connection.wantsInput
         let now = process.node.now.instant
         session.connection.answered.record(in: &process.node.metrics.operations, at: now)
@@ -81,7 +81,7 @@ extension Simulator {
             guard let session = process.redisSession(reply.session) else { continue }
             count("Redis reply on the fast path")
             session.connection.deliver(
-                reply, of: replies, node: &process.node, output: &session.output)
+                reply, of: replies, node: process.node, output: &session.output)
         }
     }
 

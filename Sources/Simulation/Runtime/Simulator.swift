@@ -12,7 +12,7 @@ import GrepvineTransport
 /// plan's seed determines the entire run.
 final class Simulator {
     let plan: SimulationPlan
-    let addresses: [Address]
+    let addresses: [GrepvineAddress]
     let machines: [SimulatedMachine]
     var network: SimulatedNetwork
     var queue = EventQueue<SimulatedEvent>()
@@ -35,9 +35,9 @@ final class Simulator {
 
     var clusterOperator: SimulatedOperator
     var topologies = TopologyHistory()
-    var acknowledgedWrites: [Key: AcknowledgedWrite] = [:]
+    var acknowledgedWrites: [GrepvineKey: AcknowledgedWrite] = [:]
     /// For each key, what a majority of its owners had before its current or next joint phase.
-    var handovers: [Key: Handover] = [:]
+    var handovers: [GrepvineKey: Handover] = [:]
     var selectiveLosses: [SelectiveLoss] = []
     /// The time in nanoseconds until which clients hardly pause, because a busy key is moving.
     var rushEndsAt: Int64 = 0
@@ -66,7 +66,7 @@ final class Simulator {
     private(set) lazy var stalledClients = StalledClientWorkload(self)
     /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinalPhase = false
-    var finalEntries: [Key: Entry?] = [:]
+    var finalEntries: [GrepvineKey: GrepvineEntry?] = [:]
     /// Violations found outside the history checker.
     var violations: [String] = []
     let recordsSpans: Bool
@@ -80,7 +80,9 @@ final class Simulator {
         self.plan = plan
         recordsSpans = options.recordsSpans
         var random = SeededGenerator(seed: plan.seed)
-        addresses = (0..<plan.machineCount).map { Address(host: "10.0.0.\($0 + 1)", port: 7946) }
+        addresses = (0..<plan.machineCount).map {
+            GrepvineAddress(host: "10.0.0.\($0 + 1)", port: 7946)
+        }
         network = SimulatedNetwork(count: plan.machineCount, seed: random.next())
         trace = Trace(keepsLines: options.keepsTrace)
         checker = HistoryChecker(
@@ -111,7 +113,7 @@ final class Simulator {
         self.random = random
     }
 
-    var wall: WallTime { WallTime(milliseconds: Self.epoch + now / 1_000_000) }
+    var wall: GrepvineTime { GrepvineTime(milliseconds: Self.epoch + now / 1_000_000) }
 
     /// Returns the time on a machine: its clock readings, adjusted by its node's estimate of
     /// cluster time.
@@ -128,7 +130,7 @@ final class Simulator {
     /// The time at which the checks consider values expired: true time, or the median of the nodes'
     /// clocks if that is earlier. The nodes can lag behind true time if all of them restarted while
     /// a clock was wrong (docs/design/membership.md).
-    var expiryCheckTime: WallTime {
+    var expiryCheckTime: GrepvineTime {
         let times = machinesInService.compactMap { machine in
             machine.process?.node.wall(at: clocks(of: machine))
         }.sorted()
@@ -204,11 +206,11 @@ final class Simulator {
     /// Calls `body` with a machine's node and then performs the I/O that the node requests. Does
     /// nothing if the node is down, or if `boot` refers to a run before its last restart.
     func drive(
-        _ index: Int, boot: Int? = nil, _ body: (inout Node, MonotonicAndWallTime) -> Void
+        _ index: Int, boot: Int? = nil, _ body: (Node, MonotonicAndWallTime) -> Void
     ) {
         let machine = machines[index]
         guard let process = machine.process, boot == nil || boot == machine.boot else { return }
-        body(&process.node, moment(machine))
+        body(process.node, moment(machine))
         drainEffects(machine)
     }
 
@@ -274,7 +276,7 @@ extension Simulator {
             return false
         }
         if !machine.configuration.plantedBugs.contains(.repliesBeforePersist) {
-            wal.write(&process.node)
+            wal.write(process.node)
         }
         // A disk with a backlog of unsynced writes is slow to write a checkpoint.
         if process.node.replica.needsCheckpoint(process.node.context),
@@ -303,7 +305,7 @@ extension Simulator {
             }
             guard let session = process.redisSession(id.session) else { return }
             session.connection.deliver(
-                response, id.number, node: &process.node, output: &session.output)
+                response, id.number, node: process.node, output: &session.output)
         case .reply(let response, let id) where id.session == SimulatedOperator.session:
             handleOperatorReply(response)
         case .reply(let response, let id):
@@ -318,10 +320,10 @@ extension Simulator {
         case .keys(let page, let id):
             guard let session = process.redisSession(id.session) else { return }
             session.connection.deliver(
-                page, id.number, node: &process.node, output: &session.output)
+                page, id.number, node: process.node, output: &session.output)
         case .listKeys(let selection, let id):
             process.redisSession(id.session)?.connection
-                .scanKeys(selection, for: id.number, node: &process.node)
+                .scanKeys(selection, for: id.number, node: process.node)
         case .message(let message, let id):
             guard let session = process.redisSession(id) else { return }
             let payloads = process.node.context.budget.shared
@@ -382,6 +384,7 @@ extension Simulator {
                 return requestStop(of: machine, process, haltReason: "it was removed")
             }
             rejoin(machine, process, through: addresses)
+        case .restart(let state): process.node = process.node.restarting(as: state)
         case .halt(let reason): requestStop(of: machine, process, haltReason: reason)
         case .log(let event):
             // A member drops its records when its lease ends, and when the next begins (rule M7).
@@ -396,7 +399,8 @@ extension Simulator {
         }
     }
 
-    private func send(_ bytes: [UInt8], to address: Address, from machine: SimulatedMachine) {
+    private func send(_ bytes: [UInt8], to address: GrepvineAddress, from machine: SimulatedMachine)
+    {
         guard let target = addresses.firstIndex(of: address) else { return }
         for copy in network.copies(from: machine.index, to: target) {
             let event = SimulatedEvent.datagram(bytes, from: machine.index, to: target)
@@ -537,13 +541,14 @@ extension Simulator {
 
     /// Closes a node's connections, and lets it start again without its data.
     private func rejoin(
-        _ machine: SimulatedMachine, _ process: SimulatedProcess, through addresses: [Address]
+        _ machine: SimulatedMachine, _ process: SimulatedProcess,
+        through addresses: [GrepvineAddress]
     ) {
         checker.recordCrash(machine.index)
         breakConnections(to: machine.index)
         failCalls(at: machine.index)
         for session in process.redisSessions { abandon(session) }
-        process.node.rejoin(through: addresses)
+        process.node = process.node.rejoining(through: addresses)
     }
 
     func restartIfDown(_ index: Int) {
@@ -555,11 +560,13 @@ extension Simulator {
     private func makeKeyVault(_ machine: SimulatedMachine) -> KeyVault {
         var random = SeededGenerator(
             seed: plan.seed ^ UInt64(machine.index) << 32 ^ UInt64(machine.boot))
-        guard let key = SecretKey(Array(repeating: UInt8(7), count: SecretKey.size)),
+        guard
+            let key = GrepvineSecretKey(Array(repeating: UInt8(7), count: GrepvineSecretKey.size)),
             let ring = KeyringMetadata(number: 0, keys: [key.id], primary: key.id),
             let content = KeyringMaterial(ring, [key])
         else {
-            preconditionFailure("cannot create a keyring from a key of \(SecretKey.size) bytes")
+            preconditionFailure(
+                "cannot create a keyring from a key of \(GrepvineSecretKey.size) bytes")
         }
         return KeyVault(
             cluster: machine.configuration.cluster, content,
@@ -608,7 +615,7 @@ extension Simulator {
         log { "sync of n\(machine.index) fails" }
         failedSyncs += 1
         let hasBug = machine.configuration.plantedBugs.contains(.checkpointAfterFailedSync)
-        machine.wal?.failSync(of: &process.node, writesCheckpoint: hasBug)
+        machine.wal?.failSync(of: process.node, writesCheckpoint: hasBug)
         crash(machine.index)
         let pause = Int64.random(in: 50...500, using: &random) * 1_000_000
         queue.add(.powerOn(machine: machine.index), at: now + pause)
@@ -636,7 +643,7 @@ extension Simulator {
     func writeCheckpoint(of machine: SimulatedMachine, leavesFiles: Bool) {
         guard let process = machine.process, let wal = machine.wal else { return }
         process.node.now = moment(machine)
-        wal.writeCheckpoint(of: &process.node, leavesFiles: leavesFiles)
+        wal.writeCheckpoint(of: process.node, leavesFiles: leavesFiles)
     }
 
     private func breakConnections(to index: Int) {
@@ -754,7 +761,7 @@ extension Simulator {
         bytes.withUnsafeBytes { connection.input.append($0) }
         var output = IOBuffer()
         process.node.now = moment(machine)
-        connection.rpc.receive(&connection.input, node: &process.node, output: &output)
+        connection.rpc.receive(&connection.input, node: process.node, output: &output)
         if !output.isEmpty { send(output.bytes, on: connection, toCallee: false) }
         drainEffects(machine)
         if connection.rpc.state == .closing { sever(connection) }
@@ -766,7 +773,7 @@ extension Simulator {
         else { return }
         bytes.withUnsafeBytes { connection.replies.append($0) }
         process.node.now = moment(machine)
-        connection.link.receive(&connection.replies, node: &process.node)
+        connection.link.receive(&connection.replies, node: process.node)
         if connection.link.state == .up {
             process.links[connection.caller.peer]?.failures = 0
         }

@@ -61,11 +61,11 @@ final class StalledClient {
 
     /// Moves bytes to the node's input if the budget allows, and returns whether it did. A stalled
     /// uploader withholds its last byte.
-    func send(isStalled: Bool, _ context: inout NodeContext) -> Bool {
+    func send(isStalled: Bool, _ context: NodeContext) -> Bool {
         let withheld = isStalled && kind == .uploader ? 1 : 0
         let bytes = Array(unsent.dropLast(withheld).prefix(Connection.readSize))
         guard !bytes.isEmpty,
-            budget.reserveInput(session.connection.memory, session.input, &context)
+            budget.reserveInput(session.connection.memory, session.input, context)
         else { return false }
         session.input.append(bytes)
         unsent.removeFirst(bytes.count)
@@ -74,12 +74,12 @@ final class StalledClient {
     }
 
     /// Reads all output and counts the replies. Returns false if one is invalid.
-    func read(from node: inout Node) -> Bool {
+    func read(from node: Node) -> Bool {
         repeat {
             transferred += UInt64(session.output.count)
             session.replies.append(session.output.bytes)
             session.output.removeAll()
-        } while session.connection.refill(&session.output, node: &node)
+        } while session.connection.refill(&session.output, node: node)
         while !session.replies.isEmpty {
             let result = session.decoder.next(UnsafeRawBufferPointer(session.replies.readable))
             guard case .reply(_, let length) = result else { return result == .needMore }

@@ -60,7 +60,7 @@ final class StalledClientWorkload {
         }
         if !isStalled {
             let wasBehind = client.missingReplies > 0
-            if !client.read(from: &process.node) {
+            if !client.read(from: process.node) {
                 simulator.violations.append(
                     "a stalled \(client.kind) got an invalid or surplus reply")
             }
@@ -73,7 +73,7 @@ final class StalledClientWorkload {
             if session.connection.wantsInput, !session.output.isBacklogged {
                 simulator.execute(session, process)
             }
-        } while client.send(isStalled: isStalled, &process.node.context)
+        } while client.send(isStalled: isStalled, process.node.context)
         if session.connection.isClosing { close(client, process) }
         process.countClientMemory()
     }

@@ -46,11 +46,11 @@ extension Simulator {
     }
 
     /// The keys that clients use most.
-    var busyKeys: [Key] {
+    var busyKeys: [GrepvineKey] {
         let ledger = CoordinationWorkloads.lists + [CoordinationWorkloads.queue]
         let redis = RedisWorkload.registerKeys.map { $0[0] } + redis.collections.map { $0.keys[0] }
         return workload.keys.prefix(plan.hotKeys) + (plan.hasLedger ? ledger : [])
-            + (plan.hasRedisClients ? redis.map { Key($0) } : [])
+            + (plan.hasRedisClients ? redis.map { GrepvineKey($0) } : [])
     }
 
     private func describe(_ topology: Topology) -> String {

@@ -13,7 +13,8 @@ enum CompressiblePadding {
         return (0..<200 * phraseLength).map { _ in random.pick(alphabet) }
     }()
 
-    static func make(length: Int, at wall: WallTime, _ random: inout SeededGenerator) -> [UInt8] {
+    static func make(length: Int, at wall: GrepvineTime, _ random: inout SeededGenerator) -> [UInt8]
+    {
         let phraseStart = Int(wall.milliseconds / 3000) * phraseLength % noise.count
         var padding: [UInt8] = []
         while padding.count < length {

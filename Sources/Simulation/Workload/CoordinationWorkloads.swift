@@ -3,9 +3,11 @@ import GrepvineDistCore
 
 /// State of the workloads on the `ledger:` keys: list-append transactions, a job queue and a lease.
 struct CoordinationWorkloads {
-    static let lists = (0..<ListAppendChecker.listCount).map { Key(Array("ledger:\($0)".utf8)) }
-    static let lease: Key = "ledger:lease"
-    static let queue: Key = "ledger:queue"
+    static let lists = (0..<ListAppendChecker.listCount).map {
+        GrepvineKey(Array("ledger:\($0)".utf8))
+    }
+    static let lease: GrepvineKey = "ledger:lease"
+    static let queue: GrepvineKey = "ledger:queue"
     static let lifetime = Duration.seconds(2)
 
     var history = ListAppendChecker()
@@ -21,7 +23,7 @@ struct CoordinationWorkloads {
         leases = LeaseChecker(lifetime: Self.lifetime.wholeNanoseconds, skew: skew.wholeNanoseconds)
     }
 
-    static func owns(_ key: Key) -> Bool { key.bytes.starts(with: "ledger:".utf8) }
+    static func owns(_ key: GrepvineKey) -> Bool { key.bytes.starts(with: "ledger:".utf8) }
 }
 
 extension Simulator {

@@ -5,13 +5,13 @@ import GrepvineStorage
 /// A JSON document that all owners had before the faults began, and that never changes.
 private struct SimulatedRecord {
     let number: Int
-    let key: Key
+    let key: GrepvineKey
     let clock: HybridTimestamp
 
     /// The time of the write, or the member `n` as Unix time.
     func time(for query: GrepQuery) -> HybridTimestamp {
         guard query.timeField != nil else { return clock }
-        return HybridTimestamp(WallTime(milliseconds: Int64(number / 5) * 1000))
+        return HybridTimestamp(GrepvineTime(milliseconds: Int64(number / 5) * 1000))
     }
 }
 
@@ -30,7 +30,7 @@ final class RecordWorkload {
     /// Writes the records into the partitions of the other keys, whose replicas often differ.
     func write() {
         let keys = (0..<24).map {
-            Key("log/\($0 % 3):{\(simulator.random.pick(simulator.workloadKeys))}\($0)")
+            GrepvineKey("log/\($0 % 3):{\(simulator.random.pick(simulator.workloadKeys))}\($0)")
         }
         for (number, key) in keys.enumerated() {
             let text = "{\"n\":\(number / 5),\"a\":\"x\(number % 4)\",\n\"b\":\"x\(number % 7)\"}"
@@ -96,7 +96,7 @@ final class RecordWorkload {
             if let end = query.filter.before, time >= end { continue }
             let digits: [Int] = [number % 4, number % 7]
             let lines = digits.indices.filter { digits[$0] <= maxDigit }
-            let interval = WallTime(milliseconds: time.milliseconds / 10 * 10)
+            let interval = GrepvineTime(milliseconds: time.milliseconds / 10 * 10)
             for line in lines {
                 switch query.grouping {
                 case nil: rows.append("\(record.key):\(line + 1)")

@@ -69,7 +69,7 @@ struct RedisWorkload {
         }
     }
 
-    static func owns(_ key: Key) -> Bool {
+    static func owns(_ key: GrepvineKey) -> Bool {
         key.bytes.starts(with: prefix.utf8) || DatabaseKeyPrefix.number(of: key.bytes) > 0
     }
 

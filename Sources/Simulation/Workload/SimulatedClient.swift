@@ -43,12 +43,12 @@ struct ClientCall {
         let query: GrepQuery
         /// The keys whose grep results are checked for staleness like reads, each with its call
         /// number in the `HistoryChecker`.
-        let reads: [Key: Int]
+        let reads: [GrepvineKey: Int]
         /// The state against which a grep at QUORUM is checked.
         var quorumStart: QuorumGrepChecker.Start?
         /// The model's result, if the grep is about the `SimulatedRecord`s.
         var expectedRows: [String]?
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         /// The grep's summary; nil until the stream ends.
         var summary: GrepSummary?
     }
@@ -90,22 +90,22 @@ struct KeyValueWorkload {
     init(_ plan: SimulationPlan) { self.plan = plan }
 
     /// Whether a key belongs to this workload, and not to one of the others.
-    static func owns(_ key: Key) -> Bool {
+    static func owns(_ key: GrepvineKey) -> Bool {
         !CoordinationWorkloads.owns(key) && !RedisWorkload.owns(key)
             && !key.bytes.starts(with: StalledClient.keyPrefix.utf8)
             && !key.bytes.starts(with: "log/".utf8)
     }
 
-    var keys: [Key] {
+    var keys: [GrepvineKey] {
         (0..<plan.hotKeys).map { key("hot", $0) } + (0..<plan.coldKeys).map { key("cold", $0) }
     }
 
-    private func key(_ kind: String, _ number: Int) -> Key {
-        Key((plan.evictingMemory == nil ? "" : "{tag\(number % 3)}") + "\(kind)\(number)")
+    private func key(_ kind: String, _ number: Int) -> GrepvineKey {
+        GrepvineKey((plan.evictingMemory == nil ? "" : "{tag\(number % 3)}") + "\(kind)\(number)")
     }
 
     mutating func next(
-        at wall: WallTime, _ random: inout SeededGenerator
+        at wall: GrepvineTime, _ random: inout SeededGenerator
     ) -> HistoryChecker.Operation {
         let key = key(&random)
         return restrictToRegister(next(for: key, at: wall, &random))
@@ -131,14 +131,14 @@ struct KeyValueWorkload {
 
     /// Returns another random operation on the same key.
     mutating func next(
-        like operation: HistoryChecker.Operation, at wall: WallTime,
+        like operation: HistoryChecker.Operation, at wall: GrepvineTime,
         _ random: inout SeededGenerator
     ) -> HistoryChecker.Operation {
         restrictToRegister(next(for: operation.key, at: wall, &random))
     }
 
     private mutating func next(
-        for key: Key, at wall: WallTime, _ random: inout SeededGenerator
+        for key: GrepvineKey, at wall: GrepvineTime, _ random: inout SeededGenerator
     ) -> HistoryChecker.Operation {
         let level = level(&random)
         switch Int.random(in: 0..<100, using: &random) {
@@ -160,14 +160,14 @@ struct KeyValueWorkload {
         }
     }
 
-    private func key(_ random: inout SeededGenerator) -> Key {
+    private func key(_ random: inout SeededGenerator) -> GrepvineKey {
         if Bool.random(using: &random) {
             return key("hot", Int.random(in: 0..<plan.hotKeys, using: &random))
         }
         return key("cold", Int.random(in: 0..<plan.coldKeys, using: &random))
     }
 
-    private func level(_ random: inout SeededGenerator) -> Consistency {
+    private func level(_ random: inout SeededGenerator) -> GrepvineConsistency {
         switch Int.random(in: 0..<20, using: &random) {
         case 0, 1: .one
         case 2: .all
@@ -177,7 +177,7 @@ struct KeyValueWorkload {
 
     /// Returns a unique value of two lines. Limited memory and compression add a long third line.
     private mutating func value(
-        for key: Key, at wall: WallTime, _ random: inout SeededGenerator
+        for key: GrepvineKey, at wall: GrepvineTime, _ random: inout SeededGenerator
     ) -> [UInt8] {
         written += 1
         let first = Self.words[Int.random(in: 0..<Self.words.count, using: &random)]

@@ -27,7 +27,7 @@ final class SimulatedFanOut {
     /// The number of the `ClientCall`, which is also the request ID.
     let call: Int
     let client: SimulatedDirectClient
-    let key: Key
+    let key: GrepvineKey
     let epoch: UInt64
     /// The owners' machines, in the order in which they are contacted.
     let machines: [Int]
@@ -43,7 +43,10 @@ final class SimulatedFanOut {
     /// the current one.
     var mayUseNewVersion = false
 
-    init(call: Int, _ client: SimulatedDirectClient, _ key: Key, epoch: UInt64, machines: [Int]) {
+    init(
+        call: Int, _ client: SimulatedDirectClient, _ key: GrepvineKey, epoch: UInt64,
+        machines: [Int]
+    ) {
         self.call = call
         self.client = client
         self.key = key

@@ -77,7 +77,8 @@ extension Simulator {
     }
 
     func grep(
-        _ query: GrepQuery, reading reads: [Key: Int] = [:], expecting rows: [String]? = nil,
+        _ query: GrepQuery, reading reads: [GrepvineKey: Int] = [:],
+        expecting rows: [String]? = nil,
         of client: Int, at machine: SimulatedMachine
     ) {
         greps += 1
@@ -93,7 +94,7 @@ extension Simulator {
     private func grepAll(of client: Int, at machine: SimulatedMachine) {
         var query = GrepQuery("^")
         if plan.hasEncodedValues { query.target = .rawValues }
-        var reads: [Key: Int] = [:]
+        var reads: [GrepvineKey: Int] = [:]
         for key in workload.keys {
             let read = checker.invoke(
                 .init(.get, key, .one, usesMinVersion: true), at: expiryCheckTime)
@@ -105,15 +106,15 @@ extension Simulator {
     }
 
     func request(
-        for operation: HistoryChecker.Operation, above minVersion: Version
+        for operation: HistoryChecker.Operation, above minVersion: GrepvineVersion
     ) -> Request {
         let (key, level) = (operation.key, operation.level)
         return switch operation.kind {
         case .get: .get(key, level, atLeast: operation.usesMinVersion ? minVersion : nil)
         case .set(let value, let expiry):
-            .set(key, value: value, .text, expiry.map(Expiration.at) ?? .never, level)
+            .set(key, value: value, .text, expiry.map(GrepvineExpiration.at) ?? .never, level)
         case .delete: .delete(key, level)
-        case .expire(let expiry): .expire(key, expiry.map(Expiration.at) ?? .never, level)
+        case .expire(let expiry): .expire(key, expiry.map(GrepvineExpiration.at) ?? .never, level)
         case .exchange(let value): .atomic(key, AtomicCommand([Array("getset".utf8), value]))
         }
     }
@@ -172,7 +173,7 @@ extension Simulator {
         let id = RequestID(session: clients[call.client].session, number: UInt64(number))
         drive(machine, boot: call.boot) { node, moment in
             if let floor = call.timestampFloor, !node.context.observe(floor.rawValue) {
-                let failure = Failure(.badRequest, "the client's clock is too far ahead")
+                let failure = GrepvineFailure(.badRequest, "the client's clock is too far ahead")
                 return node.effects.append(.reply(.failure(failure), id))
             }
             switch call.payload {
@@ -334,7 +335,7 @@ extension Simulator {
 extension Request {
     /// Returns this write as a retry with the version of an earlier attempt, or nil if it is not a
     /// set or a delete.
-    func retried(_ version: Version) -> Request? {
+    func retried(_ version: GrepvineVersion) -> Request? {
         switch self {
         case .set(let key, let value, let type, let expiration, let level, _):
             .set(key, value: value, type, expiration, level, retrying: version)
@@ -344,7 +345,7 @@ extension Request {
     }
 
     /// Returns the version of this write if the response acknowledges it at QUORUM or ALL.
-    func acknowledgedVersion(in response: Response) -> Version? {
+    func acknowledgedVersion(in response: Response) -> GrepvineVersion? {
         switch (self, response) {
         case (.set(_, _, _, _, .one, _), _), (.delete(_, .one, _), _), (.expire(_, _, .one), _): nil
         case (_, .written(let receipt)): receipt.version
@@ -354,7 +355,7 @@ extension Request {
     }
 
     /// The key of a single-key request; nil for other requests.
-    var key: Key? {
+    var key: GrepvineKey? {
         switch self {
         case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
             .expire(let key, _, _), .atomic(let key, _), .explain(let key):

@@ -61,7 +61,7 @@ extension Simulator {
     }
 
     /// Returns the node to which a direct client sends a call that it does not coordinate itself.
-    func chooseNode(for key: Key, of client: Int) -> SimulatedMachine? {
+    func chooseNode(for key: GrepvineKey, of client: Int) -> SimulatedMachine? {
         guard let direct = directClients[client], let topology = direct.topology else { return nil }
         let owners = topology.owners(of: Partition(of: key))
         let nodes = (owners + topology.members.map(\.id).filter { !owners.contains($0) })
@@ -230,7 +230,8 @@ extension Simulator {
         case .finish(.written(let version, let acks)):
             count("direct write")
             fanOut.isAcknowledged = true
-            let receipt = WriteReceipt(version: version, acks: acks, owners: fanOut.machines.count)
+            let receipt = GrepvineWriteReceipt(
+                version: version, acks: acks, owners: fanOut.machines.count)
             complete(fanOut, with: .written(receipt))
         case .finish(.conflict(_, isDefinite: true)): fanOut.mayUseNewVersion = true
         case .wait, .finish, .storeLocally: break
@@ -348,7 +349,7 @@ extension Simulator {
         var input = IOBuffer()
         var output = IOBuffer()
         input.append(bytes)
-        session.receive(&input, node: &process.node, output: &output, canDefer: false)
+        session.receive(&input, node: process.node, output: &output, canDefer: false)
         let now = process.node.now.instant
         session.answered.record(in: &process.node.metrics.operations, at: now)
         process.directSessions[client] = session.state == .client ? session : nil
@@ -367,7 +368,7 @@ extension Simulator {
         let hello = HandshakeHello(role: .client, cluster: "", name: "c\(client)")
         input.appendFrame(
             FrameHeader(kind: FrameKind.hello.rawValue, requestID: 0), body: hello.encoded())
-        session.receive(&input, node: &process.node, output: &output)
+        session.receive(&input, node: process.node, output: &output)
         return session
     }
 

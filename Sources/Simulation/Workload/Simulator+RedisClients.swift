@@ -121,7 +121,7 @@ extension Simulator {
             return count("Redis \(operation.name)")
         }
         let collection = redis.collections[index]
-        let size = isChunked(Key(collection.keys[0])) ? "chunked" : "small"
+        let size = isChunked(GrepvineKey(collection.keys[0])) ? "chunked" : "small"
         count("add to a \(size) \(collection.kind.rawValue)")
     }
 

@@ -18,7 +18,7 @@ struct CompactionState {
     /// The bytes written or removed in the last few seconds, as a sum that decays.
     var recentBytes = 0
     /// The latest wall-clock time passed to the store, used to detect expired values.
-    var now = WallTime(milliseconds: .min)
+    var now = GrepvineTime(milliseconds: .min)
 
     /// The bytes that compaction scans per byte written. A segment chosen for compaction is at
     /// least a quarter dead, so any ratio of four or more keeps up with writes.
@@ -75,7 +75,7 @@ extension RecordStore {
     /// every byte moved is also written to disk. Returns the bytes scanned, or 0 if there was
     /// nothing to do.
     @discardableResult
-    package mutating func compact(budget bytes: Int, now: WallTime) -> Int {
+    package mutating func compact(budget bytes: Int, now: GrepvineTime) -> Int {
         compactor.now = now
         // Writes let dead records borrow the memory of the search indexes that are not built yet.
         let allowance = deadAllowance(
@@ -611,6 +611,6 @@ extension HybridTimestamp {
     /// Returns how far the stable point (the time up to which tombstones may be purged) must
     /// advance before a tombstone with this timestamp and expiry can be purged.
     static func minPurgeHorizon(_ clock: HybridTimestamp, _ expiry: Int64) -> HybridTimestamp {
-        max(clock, HybridTimestamp(WallTime(milliseconds: expiry)))
+        max(clock, HybridTimestamp(GrepvineTime(milliseconds: expiry)))
     }
 }

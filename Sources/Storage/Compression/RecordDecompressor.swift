@@ -3,7 +3,7 @@ import GrepvineDistCore
 
 /// A buffer in which one thread restores compressed records, one at a time.
 package final class RecordDecompressor {
-    @exclusivity(unchecked) private var buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    private var buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
 
     private static let maxIdleBytes = 64 << 10
 

@@ -14,7 +14,8 @@ struct EvictionCandidates {
     /// Counts a record of `size` bytes, or stops counting it if `size` is negative.
     @inline(__always)
     mutating func count(
-        _ key: UnsafeRawBufferPointer, _ type: ContentType, isTombstone: Bool, expires: Bool,
+        _ key: UnsafeRawBufferPointer, _ type: GrepvineContentType, isTombstone: Bool,
+        expires: Bool,
         size: Int
     ) {
         guard isTombstone ? expires : !type.isPinned else { return }

@@ -53,7 +53,7 @@ struct EvictionScanState {
     var unloggedNotices: [[UInt8]] = []
     /// The serials of the segments that hold no candidate, by number.
     var skippedSegments: [Int: UInt64] = [:]
-    var time = WallTime(milliseconds: 0)
+    var time = GrepvineTime(milliseconds: 0)
 
     /// The number of scans after which even the most popular record is evicted.
     static let maxPasses = 4
@@ -80,13 +80,13 @@ struct EvictionScanState {
     var canQueueNotice: Bool { pendingNotices.count < Self.maxNoticeBytes }
 
     mutating func queueNotice(
-        _ key: UnsafeRawBufferPointer, _ version: Version, expiry: WallTime? = nil
+        _ key: UnsafeRawBufferPointer, _ version: GrepvineVersion, expiry: GrepvineTime? = nil
     ) {
         guard notifiesOwners else { return }
         PeerEvictionNotice.append(key, version, expiry: expiry, to: &pendingNotices)
     }
 
-    mutating func queueForLog(_ key: UnsafeRawBufferPointer, _ version: Version) {
+    mutating func queueForLog(_ key: UnsafeRawBufferPointer, _ version: GrepvineVersion) {
         if unloggedNotices.last?.count ?? .max >= Self.logBatchBytes { unloggedNotices.append([]) }
         PeerEvictionNotice.append(key, version, to: &unloggedNotices[unloggedNotices.count - 1])
     }
@@ -98,7 +98,7 @@ package enum PeerEvictionNotice {
     static let headerSize = 26
 
     package static func append(
-        _ key: UnsafeRawBufferPointer, _ version: Version, expiry: WallTime? = nil,
+        _ key: UnsafeRawBufferPointer, _ version: GrepvineVersion, expiry: GrepvineTime? = nil,
         to bytes: inout [UInt8]
     ) {
         let time = expiry?.milliseconds ?? 0
@@ -113,7 +113,8 @@ package enum PeerEvictionNotice {
     /// truncated or invalid.
     package static func first(
         of bytes: UnsafeRawBufferPointer
-    ) -> (key: UnsafeRawBufferPointer, version: Version, expiry: WallTime?, size: Int)? {
+    ) -> (key: UnsafeRawBufferPointer, version: GrepvineVersion, expiry: GrepvineTime?, size: Int)?
+    {
         guard bytes.count > headerSize else { return nil }
         func load<Field: FixedWidthInteger & BitwiseCopyable>(
             _ offset: Int, as field: Field.Type
@@ -122,11 +123,13 @@ package enum PeerEvictionNotice {
         }
         let (length, time) = (Int(load(16, as: UInt16.self)), load(18, as: Int64.self))
         guard length > 0, bytes.count >= headerSize + length, time >= 0 else { return nil }
-        let version = Version(
+        let version = GrepvineVersion(
             clock: HybridTimestamp(rawValue: load(0, as: UInt64.self)),
             origin: load(8, as: UInt64.self)
         )
         let key = UnsafeRawBufferPointer(rebasing: bytes[headerSize..<headerSize + length])
-        return (key, version, time == 0 ? nil : WallTime(milliseconds: time), headerSize + length)
+        return (
+            key, version, time == 0 ? nil : GrepvineTime(milliseconds: time), headerSize + length
+        )
     }
 }

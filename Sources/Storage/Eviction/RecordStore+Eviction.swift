@@ -20,7 +20,7 @@ extension RecordStore {
     /// they need, so this is for idle time. Returns the bytes scanned, or 0 if there was nothing to
     /// do.
     @discardableResult
-    package mutating func evict(budget bytes: Int, now: WallTime) -> Int {
+    package mutating func evict(budget bytes: Int, now: GrepvineTime) -> Int {
         compactor.now = now
         return configuration.evictsOrSpills ? evict(bytes, for: 0) : 0
     }
@@ -248,7 +248,7 @@ extension RecordStore {
         if isExpired { evictor.counts.expired += 1 } else { evictor.counts.unread += 1 }
         evictor.queueNotice(record.key, record.version)
         let (version, collection) = (
-            record.version, record.contentType.isChunked ? Key(Array(record.key)) : nil
+            record.version, record.contentType.isChunked ? GrepvineKey(Array(record.key)) : nil
         )
         evictRecord(record, in: slot, hash)
         if let collection { evictChunks(of: collection, upTo: version) }
@@ -308,7 +308,7 @@ extension RecordStore {
         } else if source.version == stored.version.afterEviction {
             willEvict(stored, in: slot, hash)
             guard stored.contentType.isChunked else { return }
-            let collection = Key(Array(stored.key))
+            let collection = GrepvineKey(Array(stored.key))
             for name in chunkNames(of: collection) {
                 evictor.orphanedBytes +=
                     find(InternalKey.chunk(name, of: collection))?.footprint ?? 0
@@ -442,7 +442,7 @@ extension RecordStore {
     /// and resuming there on the next call. Partitions in which nothing can have expired yet are
     /// skipped. Returns the number of records examined.
     @discardableResult
-    package mutating func expire(budget: Int, now: WallTime) -> Int {
+    package mutating func expire(budget: Int, now: GrepvineTime) -> Int {
         compactor.now = now
         var examined = 0
         var skipped = 0
@@ -465,7 +465,7 @@ extension RecordStore {
         return examined
     }
 
-    private mutating func expirePage(_ now: WallTime) -> Int {
+    private mutating func expirePage(_ now: GrepvineTime) -> Int {
         let number = expiryScan.partition
         let page = index.pageRange(at: expiryScan.cursor)
         expiryScan.cursor = page.next ?? 0
@@ -537,13 +537,13 @@ extension RecordStore {
     /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
     /// removed.
     package mutating func evictRecord(
-        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version
+        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion
     ) -> Bool {
         let slot = index.slot(of: key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
         if let stored, stored.version > version { return false }
         evictor.history.insert(EvictionHistory.keyID(of: key), hash.partition, version.clock)
-        defer { if chunks > 0 { evictChunks(of: Key(Array(key)), upTo: version) } }
+        defer { if chunks > 0 { evictChunks(of: GrepvineKey(Array(key)), upTo: version) } }
         guard let slot, let stored, !stored.isDeleted else { return false }
         if let chunk = InternalKey.contains(key) ? InternalKey.parseChunk(Array(key)) : nil {
             chunkDirectory.changed.append(chunk.collection)
@@ -668,7 +668,7 @@ extension RecordView {
 extension RecordStore {
     /// The time after which evictions are dated. It must not be before the limit of any round of
     /// tombstone GC that this replica has joined.
-    package var evictionTime: WallTime {
+    package var evictionTime: GrepvineTime {
         get { evictor.time }
         set { evictor.time = newValue }
     }
@@ -695,7 +695,7 @@ extension RecordStore {
 extension RecordStore {
     /// Evicts a chunked collection and notifies the other owners. Does nothing if the key holds no
     /// chunked collection.
-    package mutating func evictCollection(_ collection: Key) {
+    package mutating func evictCollection(_ collection: GrepvineKey) {
         guard let root = find(collection), !root.isTombstone, root.contentType.isChunked else {
             return
         }
@@ -708,7 +708,7 @@ extension RecordStore {
 
     /// Evicts the chunks that a root of this version can list. Newer chunks belong to a write that
     /// is still in flight.
-    private mutating func evictChunks(of collection: Key, upTo version: Version) {
+    private mutating func evictChunks(of collection: GrepvineKey, upTo version: GrepvineVersion) {
         let names = chunkNames(of: collection).sorted { $0.lexicographicallyPrecedes($1) }
         for name in names {
             let chunk = InternalKey.chunk(name, of: collection)
@@ -717,13 +717,13 @@ extension RecordStore {
     }
 
     /// Whether the eviction history has an entry for this very key.
-    package func wasEvicted(_ key: Key) -> Bool {
+    package func wasEvicted(_ key: GrepvineKey) -> Bool {
         guard hasEvicted else { return false }
         let id = key.bytes.withUnsafeBytes(EvictionHistory.keyID(of:))
         return evictor.history.exactTimestamp(id, Partition(of: key)).rawValue > 0
     }
 
-    private mutating func evict(_ key: Key) {
+    private mutating func evict(_ key: GrepvineKey) {
         key.bytes.withUnsafeBytes { bytes in
             let hash = hash(of: bytes, partition: Partition(of: key))
             guard let slot = index.slot(of: bytes, hash, segments.bases) else { return }
@@ -788,7 +788,7 @@ extension RecordStore {
     }
 
     private mutating func evictSpilledValues(in partition: Partition) {
-        var spilled: [(key: [UInt8], version: Version)] = []
+        var spilled: [(key: [UInt8], version: GrepvineVersion)] = []
         index.forEachSlot(in: partition) { slot in
             let record = segments.bases.record(RecordAddress(slot: slot.pointee))
             guard record.isStub, !record.isTombstone, !record.contentType.isChunk,
@@ -811,7 +811,7 @@ struct ExpiryScan {
     var cursor: UInt64 = 0
     var expired: UInt64 = 0
     /// The last time at which eviction found no expired value.
-    var idleAt: WallTime?
+    var idleAt: GrepvineTime?
     /// The bytes written to the store since the last call to `expiryBudget`.
     var appended = 0
 

@@ -44,7 +44,7 @@ enum LogMarker {
         case .padding: kind = "n"
         }
         return Record(
-            key: Key([UInt8(ascii: "@"), UInt8(ascii: kind)]), version: .zero,
+            key: GrepvineKey([UInt8(ascii: "@"), UInt8(ascii: kind)]), version: .zero,
             contentType: .metadataRecord, value: value.bytes)
     }
 

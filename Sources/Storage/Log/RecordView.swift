@@ -30,8 +30,8 @@ package struct RecordView {
 
     package var kind: RecordKind { isTombstone ? .tombstone : .value }
 
-    package var contentType: ContentType {
-        ContentType(rawValue: load(RecordLayout.contentType, as: UInt8.self))
+    package var contentType: GrepvineContentType {
+        GrepvineContentType(rawValue: load(RecordLayout.contentType, as: UInt8.self))
     }
 
     /// Whether the record is a user's string, whose bytes follow at `valueStart`.
@@ -41,7 +41,7 @@ package struct RecordView {
             && load(RecordLayout.contentType, as: UInt8.self) < Self.firstSpecialType
     }
 
-    /// The lowest `ContentType` of internal records and collections. A literal can be inlined.
+    /// The lowest `GrepvineContentType` of internal records and collections. A literal can be inlined.
     package static var firstSpecialType: UInt8 { 11 }
 
     package var partition: Partition { RecordLayout.partition(flags) }
@@ -50,8 +50,8 @@ package struct RecordView {
         HybridTimestamp(rawValue: load(RecordLayout.clock, as: UInt64.self))
     }
 
-    package var version: Version {
-        Version(clock: clock, origin: load(RecordLayout.origin, as: UInt64.self))
+    package var version: GrepvineVersion {
+        GrepvineVersion(clock: clock, origin: load(RecordLayout.origin, as: UInt64.self))
     }
 
     /// The expiry time in milliseconds since the Unix epoch; 0 if the record never expires.
@@ -69,18 +69,18 @@ package struct RecordView {
         keyEnd + Int((flags & RecordLayout.expires) / RecordLayout.expires) * 8
     }
 
-    package var expiry: WallTime? {
+    package var expiry: GrepvineTime? {
         let milliseconds = expiryMilliseconds
-        return milliseconds == 0 ? nil : WallTime(milliseconds: milliseconds)
+        return milliseconds == 0 ? nil : GrepvineTime(milliseconds: milliseconds)
     }
 
-    package func isExpired(at time: WallTime) -> Bool {
+    package func isExpired(at time: GrepvineTime) -> Bool {
         let milliseconds = expiryMilliseconds
         return milliseconds != 0 && milliseconds <= time.milliseconds
     }
 
     /// Returns whether the record is a value that has not expired at `time`.
-    package func isLive(at time: WallTime) -> Bool { !isTombstone && !isExpired(at: time) }
+    package func isLive(at time: GrepvineTime) -> Bool { !isTombstone && !isExpired(at: time) }
 
     /// Whether the record is a value with an expiry, and so a candidate for the expiry scan.
     var isExpiring: Bool { !isTombstone && expiryMilliseconds != 0 }
@@ -122,7 +122,7 @@ package struct RecordView {
     /// An owned copy of the record, which remains valid after the view's bytes are freed.
     package var record: Record {
         Record(
-            key: Key(Array(key)), version: version, kind: kind, expiry: expiry,
+            key: GrepvineKey(Array(key)), version: version, kind: kind, expiry: expiry,
             contentType: contentType, value: Array(value))
     }
 

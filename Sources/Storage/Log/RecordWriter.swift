@@ -7,10 +7,10 @@ package enum RecordWriter {
     /// is written.
     package struct Source {
         package let key: UnsafeRawBufferPointer
-        package var version: Version { didSet { stored = nil } }
+        package var version: GrepvineVersion { didSet { stored = nil } }
         package let kind: RecordKind
-        package let expiry: WallTime?
-        package let contentType: ContentType
+        package let expiry: GrepvineTime?
+        package let contentType: GrepvineContentType
         package let partition: Partition
         package let value: UnsafeRawBufferPointer
         /// The size of the encoded record, in bytes.
@@ -20,11 +20,12 @@ package enum RecordWriter {
         var stored: UnsafeRawPointer?
 
         package init(
-            key: UnsafeRawBufferPointer, version: Version, kind: RecordKind, expiry: WallTime?,
-            contentType: ContentType, partition: Partition, value: UnsafeRawBufferPointer
+            key: UnsafeRawBufferPointer, version: GrepvineVersion, kind: RecordKind,
+            expiry: GrepvineTime?,
+            contentType: GrepvineContentType, partition: Partition, value: UnsafeRawBufferPointer
         ) {
             precondition(
-                key.count > 0 && key.count <= Key.maxLength && value.count <= UInt32.max,
+                key.count > 0 && key.count <= GrepvineKey.maxLength && value.count <= UInt32.max,
                 "record size is out of range: key is \(key.count) bytes, value is"
                     + " \(value.count) bytes")
             precondition(kind == .value || value.isEmpty, "a tombstone must not have a value")

@@ -198,12 +198,12 @@ extension RecordStore {
     }
 
     private static func metadataRecord(_ value: [UInt8], number: UInt64) -> Record {
-        let version = Version(clock: HybridTimestamp(rawValue: number), origin: 0)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: number), origin: 0)
         return Record(
             key: metadataKey, version: version, contentType: .metadataRecord, value: value)
     }
 
-    private static let metadataKey = Key(Array("@n".utf8))
+    private static let metadataKey = GrepvineKey(Array("@n".utf8))
 
     package var hasFreed: Bool { !segments.freed.isEmpty }
 

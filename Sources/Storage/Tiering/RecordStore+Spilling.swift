@@ -156,7 +156,7 @@ extension RecordStore {
     }
 
     /// Verifies the record of a key that a reader reported as corrupt, and removes it if it is.
-    package mutating func dropCorrupt(_ key: Key) {
+    package mutating func dropCorrupt(_ key: GrepvineKey) {
         key.bytes.withUnsafeBytes { _ = load($0, hash(of: $0, partition: Partition(of: key))) }
     }
 

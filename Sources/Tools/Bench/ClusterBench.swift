@@ -107,7 +107,7 @@ enum BenchOperation: String, CaseIterable, SettingValue, Sendable {
 struct ClusterBenchWorkload: Sendable {
     let keys: Int
     let size: Int
-    let level: Consistency?
+    let level: GrepvineConsistency?
     /// The number of concurrent requests.
     let clients: Int
     /// The bytes that precede every key.
@@ -115,13 +115,13 @@ struct ClusterBenchWorkload: Sendable {
     /// The requests per second of all tasks together; nil to send them back to back.
     let rate: Int?
 
-    func key(_ number: Int) -> Key { prefixed(BenchKey.key(number)) }
-    func counter(_ number: Int) -> Key { prefixed(BenchKey.counter(number)) }
+    func key(_ number: Int) -> GrepvineKey { prefixed(BenchKey.key(number)) }
+    func counter(_ number: Int) -> GrepvineKey { prefixed(BenchKey.counter(number)) }
 
-    private func prefixed(_ key: Key) -> Key { Key(prefix + key.bytes) }
+    private func prefixed(_ key: GrepvineKey) -> GrepvineKey { GrepvineKey(prefix + key.bytes) }
 
     /// Sets every key once.
-    func load(_ client: Client) async throws {
+    func load(_ client: GrepvineClient) async throws {
         try await forEachKeyNumber { number in
             let key = self.key(number)
             try await client.set(key, value(of: key), consistency: level)
@@ -129,7 +129,9 @@ struct ClusterBenchWorkload: Sendable {
     }
 
     /// Deletes the key that `key` returns for each key number.
-    func delete(_ key: @escaping @Sendable (Int) -> Key, _ client: Client) async throws {
+    func delete(_ key: @escaping @Sendable (Int) -> GrepvineKey, _ client: GrepvineClient)
+        async throws
+    {
         try await forEachKeyNumber { try await client.delete(key($0), consistency: level) }
     }
 
@@ -151,7 +153,7 @@ struct ClusterBenchWorkload: Sendable {
 
     /// Runs one round: `clients` tasks each send one request at a time for `duration`.
     func round(
-        _ operation: BenchOperation, _ client: Client, for duration: Duration, seed: UInt64
+        _ operation: BenchOperation, _ client: GrepvineClient, for duration: Duration, seed: UInt64
     ) async throws -> BenchRoundMeasurements {
         // Warm up, so that topology discovery and connection setup are not measured.
         for number in 0..<min(keys, 64) { _ = try await client.get(key(number)) }
@@ -170,7 +172,7 @@ struct ClusterBenchWorkload: Sendable {
     }
 
     private func runRequests(
-        _ operation: BenchOperation, _ client: Client, task: Int, seed: UInt64,
+        _ operation: BenchOperation, _ client: GrepvineClient, task: Int, seed: UInt64,
         in period: Range<Int64>
     ) async -> BenchRoundMeasurements {
         var round = BenchRoundMeasurements()
@@ -212,7 +214,7 @@ struct ClusterBenchWorkload: Sendable {
     }
 
     /// Returns the value to store under `key`. The value begins with the key if that fits.
-    private func value(of key: Key) -> [UInt8] {
+    private func value(of key: GrepvineKey) -> [UInt8] {
         guard size >= BenchKey.length else {
             return Array(repeating: UInt8(ascii: "v"), count: size)
         }

@@ -60,7 +60,9 @@ struct GrepBench {
         return .partial
     }
 
-    private func measure(_ query: GrepQuery, _ client: Client) async throws -> QueryMeasurements {
+    private func measure(_ query: GrepQuery, _ client: GrepvineClient) async throws
+        -> QueryMeasurements
+    {
         var result = QueryMeasurements()
         let end = SystemClock.instant() + .seconds(invocation.values[.seconds])
         for run in 0..<Self.maxRuns where run < Self.minRuns || SystemClock.instant() < end {

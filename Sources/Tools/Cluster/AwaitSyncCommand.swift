@@ -34,7 +34,7 @@ private struct SyncWaiter {
         let state: String
     }
 
-    private let client: Client
+    private let client: GrepvineClient
     private let console: Console
     private let timeout: Duration
     private let startedAt = ContinuousClock.now
@@ -45,7 +45,7 @@ private struct SyncWaiter {
     /// Names of live nodes that are visible in gossip but are not cluster members.
     private var nonMembers: [String]?
 
-    init(_ client: Client, _ console: Console, timeout: Duration) {
+    init(_ client: GrepvineClient, _ console: Console, timeout: Duration) {
         self.client = client
         self.console = console
         self.timeout = timeout
@@ -82,7 +82,7 @@ private struct SyncWaiter {
             // the request errs on the safe side.
             let requestedAt = elapsed
             var report: RepairReport?
-            do throws(Failure) {
+            do throws(GrepvineFailure) {
                 report = try await client.repair(request, of: memberList.address(of: member))
             } catch {
                 // Waiting helps if a member is down, but not if it refuses the caller.

@@ -7,14 +7,14 @@ package struct ClientFactory: Sendable {
     private static let missingAuthority = CommandError(
         "--tls-cert and --tls-key require --tls-ca or --tls-dir")
 
-    private var configuration: ClientConfiguration
+    private var configuration: GrepvineClientConfiguration
     /// Whether a certificate is given without a CA, which must not fall back to plaintext.
     private var lacksAuthority = false
     /// Why the credentials could not be read; reported when a client is needed.
     private var credentialError: CommandError?
 
     init(_ values: ResolvedSettings, name: String, console: Console) {
-        configuration = ClientConfiguration(seeds: values[.server])
+        configuration = GrepvineClientConfiguration(seeds: values[.server])
         configuration.name = "grepvine \(name)"
         configuration.tls = Self.tls(values)
         lacksAuthority =
@@ -39,11 +39,11 @@ package struct ClientFactory: Sendable {
 
     /// Returns the files that the TLS flags name, or nil if none is given. With `--token` or
     /// `--user`, the administrator's certificate in `--tls-dir` is not presented.
-    private static func tls(_ values: ResolvedSettings) -> TLSConfiguration? {
+    private static func tls(_ values: ResolvedSettings) -> GrepvineTLSConfiguration? {
         let (certificate, key) = (values[.tlsCert], values[.tlsKey])
-        var files = values[.tlsDir].map(TLSConfiguration.client)
+        var files = values[.tlsDir].map(GrepvineTLSConfiguration.client)
         if let ca = values[.tlsCA] {
-            files = files ?? TLSConfiguration(caFile: ca)
+            files = files ?? GrepvineTLSConfiguration(caFile: ca)
             files?.caFile = ca
         }
         if certificate != nil || key != nil
@@ -70,24 +70,24 @@ package struct ClientFactory: Sendable {
     }
 
     /// Runs `body` with a new client. A client error is rethrown as a `CommandError`.
-    package func use<Value>(_ body: (Client) async throws -> Value) async throws -> Value {
+    package func use<Value>(_ body: (GrepvineClient) async throws -> Value) async throws -> Value {
         if let credentialError { throw credentialError }
         if lacksAuthority { throw Self.missingAuthority }
         do {
             return try await withClient(configuration, body)
-        } catch let failure as Failure {
+        } catch let failure as GrepvineFailure {
             throw commandError(failure)
         }
     }
 
-    package func commandError(_ failure: Failure) -> CommandError {
+    package func commandError(_ failure: GrepvineFailure) -> CommandError {
         diagnoseUnreachable(failure) ?? CommandError(failure)
     }
 
     /// Probes up to three seeds after a connection failure and reports what listens there. Returns
     /// nil for other failures, or if a seed may be a Grepvine node.
-    private func diagnoseUnreachable(_ failure: Failure) -> CommandError? {
-        let codes: [Failure.Code] = [.unreachable, .disconnected, .timedOut, .badResponse]
+    private func diagnoseUnreachable(_ failure: GrepvineFailure) -> CommandError? {
+        let codes: [GrepvineFailure.Code] = [.unreachable, .disconnected, .timedOut, .badResponse]
         guard failure.isDefinite, codes.contains(failure.code) else { return nil }
         let tls = configuration.tls.flatMap { try? TLSContext($0) }
         let probes = configuration.seeds.prefix(3).map { ($0, PortProbe.probe(at: $0, tls: tls)) }
@@ -99,7 +99,7 @@ package struct ClientFactory: Sendable {
 extension CommandError {
     /// Converts a request's failure to a command-line error. If the request may have been applied,
     /// the message says so.
-    init(_ failure: Failure) {
+    init(_ failure: GrepvineFailure) {
         let message = failure.isDefinite ? failure.message : failure.indefinite.message
         let isUnreachable = failure.code == .disconnected || failure.code == .unreachable
         self.init("\(failure.code.rawValue): \(message)", isUnreachable ? .unreachable : .failure)
@@ -110,5 +110,5 @@ extension Invocation {
     package var cluster: ClientFactory {
         ClientFactory(values, name: command.name, console: console)
     }
-    var key: Key { Key(arguments[0].bytes) }
+    var key: GrepvineKey { GrepvineKey(arguments[0].bytes) }
 }

@@ -35,7 +35,7 @@ extension Command {
         }
         guard selectsByPattern else {
             let prefix = DatabaseKeyPrefix.prefix(values[.database] ?? 0)
-            let keys = invocation.arguments.map { Key(prefix + $0.bytes) }
+            let keys = invocation.arguments.map { GrepvineKey(prefix + $0.bytes) }
             try await invocation.cluster.use { await deletion.run(keys, $0) }
             return try deletion.report(to: invocation.console)
         }
@@ -86,12 +86,12 @@ extension Invocation {
 /// Deletes keys concurrently and collects the failures.
 struct BulkKeyDeleter {
     let cluster: ClientFactory
-    let level: Consistency?
+    let level: GrepvineConsistency?
     /// The write version to reuse when retrying an earlier delete (`--retrying`); nil for a new
     /// delete.
-    let version: Version?
+    let version: GrepvineVersion?
     private(set) var deleted = 0
-    private(set) var failures: [(key: Key, error: CommandError)] = []
+    private(set) var failures: [(key: GrepvineKey, error: CommandError)] = []
     /// Set once no node is reachable; no further deletes are started.
     private(set) var abortError: CommandError?
 
@@ -99,13 +99,13 @@ struct BulkKeyDeleter {
     private static let batchSize = 256
     private static let maxListedFailures = 20
 
-    mutating func run(_ pages: inout KeyPager, _ client: Client) async throws {
+    mutating func run(_ pages: inout KeyPager, _ client: GrepvineClient) async throws {
         while !pages.isFinished, abortError == nil {
             await run(try await pages.next(client), client)
         }
     }
 
-    mutating func run(_ keys: [Key], _ client: Client) async {
+    mutating func run(_ keys: [GrepvineKey], _ client: GrepvineClient) async {
         // A key that is given twice is deleted once.
         var waiting = Set(keys).sorted()[...]
         while !waiting.isEmpty, abortError == nil {
@@ -114,12 +114,14 @@ struct BulkKeyDeleter {
             do {
                 try await delete(batch, client)
             } catch {
-                for key in batch { record(key, .failure(Failure(callError: error))) }
+                for key in batch { record(key, .failure(GrepvineFailure(callError: error))) }
             }
         }
     }
 
-    private mutating func delete(_ keys: ArraySlice<Key>, _ client: Client) async throws {
+    private mutating func delete(_ keys: ArraySlice<GrepvineKey>, _ client: GrepvineClient)
+        async throws
+    {
         if let version, let key = keys.first {
             let receipt = try await client.delete(key, consistency: level, retrying: version)
             return record(key, .success(receipt.existed))
@@ -128,7 +130,7 @@ struct BulkKeyDeleter {
         for key in keys { if let result = outcomes[key] { record(key, result.map(\.existed)) } }
     }
 
-    private mutating func record(_ key: Key, _ result: Result<Bool, Failure>) {
+    private mutating func record(_ key: GrepvineKey, _ result: Result<Bool, GrepvineFailure>) {
         switch result {
         case .success(let existed): deleted += existed ? 1 : 0
         case .failure(let failure):

@@ -8,11 +8,11 @@ package struct EntryReader {
 
     package private(set) var pages: KeyPager
     /// The keys that are listed but not yet read.
-    private var unread: ArraySlice<Key> = []
+    private var unread: ArraySlice<GrepvineKey> = []
     /// The first page is not retried, so that a wrong address fails at once.
     private var retryLimit = Duration.zero
     private let maxBatchSize: Int
-    private let level: Consistency
+    private let level: GrepvineConsistency
     private var batchSize = 16
 
     package init(_ values: ResolvedSettings, maxBatchSize: Int, atQuorum: Bool = true)
@@ -30,13 +30,15 @@ package struct EntryReader {
     /// omitted. A collection that cannot be reassembled yields a failure, so that it does not
     /// prevent the other keys from being read.
     package mutating func next(
-        _ client: Client
-    ) async throws(Failure) -> [(key: Key, result: Result<Entry, Failure>)] {
+        _ client: GrepvineClient
+    ) async throws(GrepvineFailure) -> [(
+        key: GrepvineKey, result: Result<GrepvineEntry, GrepvineFailure>
+    )] {
         if unread.isEmpty { unread = try await nextPage(client)[...] }
         retryLimit = .seconds(30)
         let (batch, level) = (unread.prefix(batchSize), self.level)
-        let results = try await RetryPolicy(limit: retryLimit).run { () throws(Failure) in
-            try await Failure.catching { try await Self.read(batch, level, client) }
+        let results = try await RetryPolicy(limit: retryLimit).run { () throws(GrepvineFailure) in
+            try await GrepvineFailure.catching { try await Self.read(batch, level, client) }
         }
         unread.removeFirst(batch.count)
         let bytes = results.values.reduce(0) { $0 + ((try? $1.get().value.count) ?? 0) }
@@ -49,27 +51,29 @@ package struct EntryReader {
         }
     }
 
-    private mutating func nextPage(_ client: Client) async throws(Failure) -> [Key] {
+    private mutating func nextPage(_ client: GrepvineClient) async throws(GrepvineFailure)
+        -> [GrepvineKey]
+    {
         let (before, policy) = (pages, RetryPolicy(limit: retryLimit))
-        return try await policy.run { () throws(Failure) in
+        return try await policy.run { () throws(GrepvineFailure) in
             pages = before
-            return try await Failure.catching { try await pages.next(client) }
+            return try await GrepvineFailure.catching { try await pages.next(client) }
         }
     }
 
     private static func read(
-        _ keys: ArraySlice<Key>, _ level: Consistency, _ client: Client
-    ) async throws -> [Key: Result<Entry, Failure>] {
+        _ keys: ArraySlice<GrepvineKey>, _ level: GrepvineConsistency, _ client: GrepvineClient
+    ) async throws -> [GrepvineKey: Result<GrepvineEntry, GrepvineFailure>] {
         do {
             return try await client.get(keys, consistency: level).mapValues { .success($0) }
-        } catch let failure as Failure where failure.affectsOneKey {
+        } catch let failure as GrepvineFailure where failure.affectsOneKey {
             // Find the affected keys by reading each key alone.
         }
-        var results: [Key: Result<Entry, Failure>] = [:]
+        var results: [GrepvineKey: Result<GrepvineEntry, GrepvineFailure>] = [:]
         for key in keys {
             do {
                 results[key] = try await client.get(key, consistency: level).map { .success($0) }
-            } catch let failure as Failure where failure.affectsOneKey {
+            } catch let failure as GrepvineFailure where failure.affectsOneKey {
                 results[key] = .failure(failure)
             }
         }
@@ -77,7 +81,7 @@ package struct EntryReader {
     }
 }
 
-extension Failure {
+extension GrepvineFailure {
     /// Whether a read failed because of the key's value, and not because of the cluster.
     fileprivate var affectsOneKey: Bool { [.conflict, .dataLoss, .badResponse].contains(code) }
 }

@@ -32,8 +32,8 @@ extension Invocation {
     }
 }
 
-extension Entry {
-    fileprivate func row(_ key: Key, _ isJSON: Bool) -> [UInt8] {
+extension GrepvineEntry {
+    fileprivate func row(_ key: GrepvineKey, _ isJSON: Bool) -> [UInt8] {
         let ttl: Duration? = StoredValue(self).expiry.map { max(.zero, $0 - SystemClock.wall()) }
         var bytes: [UInt8] = []
         guard isJSON else {

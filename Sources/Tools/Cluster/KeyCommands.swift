@@ -49,7 +49,7 @@ extension Command {
         if values[.contentType] == .json, try !JSONFilter("$").matches(value.span.bytes) {
             throw CommandError("the value is not valid JSON; nothing was written")
         }
-        let expiration = values[.ttl].map(Expiration.after) ?? .never
+        let expiration = values[.ttl].map(GrepvineExpiration.after) ?? .never
         let version = try values.version(.retrying)
         if version != nil, expiration != .never {
             throw CommandError(
@@ -114,9 +114,9 @@ extension Command {
 }
 
 extension ResolvedSettings {
-    func version(_ flag: Flag<String?>) throws(CommandError) -> Version? {
+    func version(_ flag: Flag<String?>) throws(CommandError) -> GrepvineVersion? {
         guard let text = self[flag] else { return nil }
-        guard let version = Version(text) else {
+        guard let version = GrepvineVersion(text) else {
             throw CommandError(
                 "--\(flag.flag): invalid version `\(text)`; use a version exactly as grepvine"
                     + " printed it")
@@ -133,7 +133,7 @@ extension Invocation {
     }
 }
 
-extension ContentType {
+extension GrepvineContentType {
     var name: String {
         switch self {
         case .json: "json"
@@ -157,7 +157,9 @@ enum ValueArgumentReader {
 enum EntryFormatter {
     /// Returns the entry as one line of JSON. A key or value that is not UTF-8 is encoded in
     /// Base64.
-    static func json(_ entry: Entry, of key: Key, encodings: GrepEncodings = []) -> [UInt8] {
+    static func json(_ entry: GrepvineEntry, of key: GrepvineKey, encodings: GrepEncodings = [])
+        -> [UInt8]
+    {
         var bytes: [UInt8] = []
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("key", data: key.bytes)

@@ -6,23 +6,24 @@ extension GrepQuery {
     package mutating func selectKeys(_ values: ResolvedSettings) throws(CommandError) {
         database = values[.database]
         let prefix: [UInt8] = values[.keyPrefix]?.bytes ?? []
-        keyPrefix = try Key.checkedPrefix(DatabaseKeyPrefix.prefix(database ?? 0) + prefix)
+        keyPrefix = try GrepvineKey.checkedPrefix(DatabaseKeyPrefix.prefix(database ?? 0) + prefix)
         filter.globs = values[.glob]
-        guard filter.globs.count <= DocumentFilter.maxGlobs else {
+        guard filter.globs.count <= GrepFilter.maxGlobs else {
             throw CommandError("--glob is given \(filter.globs.count) times, the limit is 64")
         }
-        let limit = DocumentFilter.maxTextLength
+        let limit = GrepFilter.maxTextLength
         if let glob = filter.globs.first(where: { $0.utf8.count > limit }) {
             throw CommandError("--glob is \(glob.utf8.count) bytes, the limit is \(limit)")
         }
     }
 }
 
-extension Key {
+extension GrepvineKey {
     /// Returns `prefix`, or throws if it is longer than any key.
     static func checkedPrefix(_ prefix: [UInt8]) throws(CommandError) -> [UInt8] {
-        guard prefix.count <= Key.maxLength else {
-            throw CommandError("the prefix is \(prefix.count) bytes, the limit is \(Key.maxLength)")
+        guard prefix.count <= GrepvineKey.maxLength else {
+            throw CommandError(
+                "the prefix is \(prefix.count) bytes, the limit is \(GrepvineKey.maxLength)")
         }
         return prefix
     }
@@ -32,7 +33,7 @@ extension KeyPager {
     /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
     init(
         _ values: ResolvedSettings, fromAllOwners: Bool = false,
-        consistency: GrepQuery.Consistency = .one, contentType: ContentType? = nil
+        consistency: GrepQuery.Consistency = .one, contentType: GrepvineContentType? = nil
     ) throws(CommandError) {
         var query = GrepQuery.listingKeys()
         query.consistency = consistency

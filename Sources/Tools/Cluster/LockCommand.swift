@@ -32,7 +32,7 @@ extension Command {
                         ])
                     }
                 }
-            } catch let failure as Failure where failure.code == .conflict {
+            } catch let failure as GrepvineFailure where failure.code == .conflict {
                 invocation.console.warn(failure.message)
                 return .negative
             }

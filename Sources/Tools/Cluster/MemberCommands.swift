@@ -44,7 +44,7 @@ enum MemberFormatter {
     ]
 
     static func table(
-        _ members: [MemberStatus], _ layout: TextLayout = .standard, color: Bool = false
+        _ members: [GrepvineMember], _ layout: TextLayout = .standard, color: Bool = false
     ) -> String {
         let rows = members.map { member in
             [
@@ -70,7 +70,7 @@ enum MemberFormatter {
 
     private static func port(_ number: UInt16) -> String { number == 0 ? "-" : "\(number)" }
 
-    private static func colorCode(_ liveness: MemberStatus.Liveness) -> Int {
+    private static func colorCode(_ liveness: GrepvineMember.Liveness) -> Int {
         switch liveness {
         case .alive: 32
         case .suspect: 33

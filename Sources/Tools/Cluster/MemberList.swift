@@ -5,7 +5,8 @@ import GrepvineReports
 extension MemberList {
     /// Asks any seed or, if that fails because the seeds have left the cluster or are down, the
     /// members of an earlier list.
-    static func fetch(_ client: Client, after earlier: MemberList? = nil) async throws(Failure)
+    static func fetch(_ client: GrepvineClient, after earlier: MemberList? = nil)
+        async throws(GrepvineFailure)
         -> MemberList
     {
         do {
@@ -18,14 +19,14 @@ extension MemberList {
                     return MemberList(topology, statuses)
                 }
             }
-            throw Failure(callError: error)
+            throw GrepvineFailure(callError: error)
         }
     }
 
     /// The address at which to query a member; nil to use the node that the client is connected to.
     /// A single node that listens on all interfaces advertises a loopback address, which is wrong
     /// on any other machine.
-    func address(of member: MemberStatus) -> Address? {
+    func address(of member: GrepvineMember) -> GrepvineAddress? {
         topology.members.count == 1 && nonMembers.isEmpty ? nil : member.address
     }
 

@@ -27,7 +27,7 @@ enum PortProbe {
 
     private static let timeout = Duration.milliseconds(500)
 
-    static func probe(at address: Address, tls: TLSContext? = nil) -> ProbeResult {
+    static func probe(at address: GrepvineAddress, tls: TLSContext? = nil) -> ProbeResult {
         do throws(SocketError) {
             guard let target = try Resolver.resolve(address).first else { return .unknown }
             let connection = try Connection(to: target)
@@ -44,7 +44,7 @@ enum PortProbe {
     }
 
     /// Returns the error message for a command that could not reach any node.
-    static func message(_ results: [(Address, ProbeResult)]) -> String {
+    static func message(_ results: [(GrepvineAddress, ProbeResult)]) -> String {
         let endpoints = results.map { address, result in
             switch result {
             case .unreachable(let reason): "\(address) (\(reason))"

@@ -12,7 +12,7 @@ struct PrefixRuleList: Sendable {
             let schema = rule.validation.map {
                 $0.schema.map { "\($0.utf8.count) bytes" } ?? "any value"
             }
-            return ["\(Key(prefix))", rule.lifetime?.text ?? "-", schema ?? "-"]
+            return ["\(GrepvineKey(prefix))", rule.lifetime?.text ?? "-", schema ?? "-"]
         }
         return TextTable.text([["prefix", "ttl", "schema"]] + rows, leftAligned: 3)
     }
@@ -31,14 +31,14 @@ struct PrefixRuleList: Sendable {
 
 /// The output of `rule show`: the properties that apply to a key, and the prefixes that set them.
 struct EffectiveRule {
-    private var lifetime: (value: PrefixRule.Lifetime, prefix: Key)?
-    private var validation: (value: PrefixRule.Validation, prefix: Key)?
+    private var lifetime: (value: PrefixRule.Lifetime, prefix: GrepvineKey)?
+    private var validation: (value: PrefixRule.Validation, prefix: GrepvineKey)?
 
     /// Returns nil if no rule applies.
     init?(of key: [UInt8], in list: PrefixRuleList) {
         for (prefix, rule) in list.entries where key.starts(with: prefix) {
-            if let value = rule.lifetime { lifetime = (value, Key(prefix)) }
-            if let value = rule.validation { validation = (value, Key(prefix)) }
+            if let value = rule.lifetime { lifetime = (value, GrepvineKey(prefix)) }
+            if let value = rule.validation { validation = (value, GrepvineKey(prefix)) }
         }
         if lifetime == nil, validation == nil { return nil }
     }

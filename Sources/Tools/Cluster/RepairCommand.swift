@@ -35,16 +35,16 @@ extension Command {
 
 /// Starts anti-entropy repair on all live members and tracks their progress.
 private struct RepairMonitor {
-    private let client: Client
+    private let client: GrepvineClient
     private let request: RepairRequest
     private let console: Console
     private let startedAt = ContinuousClock.now
-    private var nodes: [(member: MemberStatus, report: RepairReport)] = []
+    private var nodes: [(member: GrepvineMember, report: RepairReport)] = []
     private var throttle = ProgressThrottle()
     /// Whether a live member failed to return its repair report.
     private(set) var isMissingReplies = false
 
-    init(_ client: Client, _ request: RepairRequest, _ console: Console) {
+    init(_ client: GrepvineClient, _ request: RepairRequest, _ console: Console) {
         self.client = client
         self.request = request
         self.console = console
@@ -58,7 +58,7 @@ private struct RepairMonitor {
                 console.warn("skipped \(member.name), whose state is \(member.liveness)")
                 continue
             }
-            do throws(Failure) {
+            do throws(GrepvineFailure) {
                 let address = memberList.address(of: member)
                 nodes.append((member, try await client.repair(request, of: address)))
             } catch {
@@ -74,7 +74,7 @@ private struct RepairMonitor {
     /// Whether a request failed only because the member does not own the requested partition, has
     /// not heard of its admission yet, or has left the cluster since `memberList` was fetched.
     private func hasNothingToRepair(
-        _ member: MemberStatus, after failure: Failure, _ memberList: MemberList
+        _ member: GrepvineMember, after failure: GrepvineFailure, _ memberList: MemberList
     ) async -> Bool {
         let isJoining = memberList.topology.member(member.id)?.state == .joining
         if failure.code == .notOwner || failure.code == .notReady && isJoining { return true }
@@ -93,7 +93,7 @@ private struct RepairMonitor {
             try await Task.sleep(for: .milliseconds(500))
             let statusRequest = RepairRequest(partition: request.partition)
             for (index, node) in nodes.enumerated().reversed() {
-                do throws(Failure) {
+                do throws(GrepvineFailure) {
                     nodes[index].report = try await client.repair(
                         statusRequest, of: memberList.address(of: node.member))
                 } catch {

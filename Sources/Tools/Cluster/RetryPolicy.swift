@@ -10,7 +10,9 @@ struct RetryPolicy: Sendable {
     var isStopped: @Sendable () -> Bool = { false }
 
     /// Runs `attempt` until it succeeds, and throws its last failure otherwise.
-    func run<Value>(_ attempt: () async throws(Failure) -> Value) async throws(Failure) -> Value {
+    func run<Value>(_ attempt: () async throws(GrepvineFailure) -> Value)
+        async throws(GrepvineFailure) -> Value
+    {
         var deadline: Instant?
         var backoff = Backoff(from: .milliseconds(40), to: .milliseconds(1280))
         while true {
@@ -30,17 +32,18 @@ struct RetryPolicy: Sendable {
 
     /// Runs `attempt` up to `attempts` times, while it fails in a way that `isTransient` accepts.
     static func run<Value>(
-        attempts: Int, while isTransient: (Failure) -> Bool, _ attempt: () async throws -> Value
-    ) async throws(Failure) -> Value {
+        attempts: Int, while isTransient: (GrepvineFailure) -> Bool,
+        _ attempt: () async throws -> Value
+    ) async throws(GrepvineFailure) -> Value {
         var backoff = Backoff(from: .milliseconds(100), to: .seconds(2))
         for _ in 1..<attempts {
-            do throws(Failure) {
-                return try await Failure.catching { try await attempt() }
+            do throws(GrepvineFailure) {
+                return try await GrepvineFailure.catching { try await attempt() }
             } catch {
                 guard isTransient(error), !Task.isCancelled else { throw error }
             }
             try? await Task.sleep(for: backoff.next())
         }
-        return try await Failure.catching { try await attempt() }
+        return try await GrepvineFailure.catching { try await attempt() }
     }
 }

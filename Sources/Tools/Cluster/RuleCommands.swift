@@ -43,7 +43,9 @@ extension Command {
             guard try await client.prefixRules()[prefix] != nil else { return nil }
             return try await invocation.change(prefix, to: nil, client)
         }
-        guard let rollout else { throw CommandError("no rule for \(Key(prefix))", .negative) }
+        guard let rollout else {
+            throw CommandError("no rule for \(GrepvineKey(prefix))", .negative)
+        }
         return invocation.finish(rollout, "deleted")
     }
 
@@ -64,14 +66,14 @@ extension Command {
         let key = invocation.arguments[0].bytes
         let list = try await invocation.cluster.use { try await $0.prefixRules() }
         guard let rule = EffectiveRule(of: key, in: list) else {
-            throw CommandError("no rule applies to \(Key(key))", .negative)
+            throw CommandError("no rule applies to \(GrepvineKey(key))", .negative)
         }
         invocation.print(rule.text, json: rule.json)
         return .success
     }
 }
 
-extension Client {
+extension GrepvineClient {
     fileprivate func prefixRules() async throws -> PrefixRuleList {
         PrefixRuleList(entries: try await topologyReport().topology.settings.prefixRules)
     }
@@ -105,11 +107,13 @@ extension Invocation {
         return rule
     }
 
-    fileprivate func change(_ prefix: [UInt8], to rule: PrefixRule?, _ client: Client) async throws
+    fileprivate func change(_ prefix: [UInt8], to rule: PrefixRule?, _ client: GrepvineClient)
+        async throws
         -> SettingRollout
     {
         let topology = try await client.change(topology: .rule(prefix: prefix, rule))
-        var rollout = SettingRollout(name: "the rule for \(Key(prefix))", topology: topology)
+        var rollout = SettingRollout(
+            name: "the rule for \(GrepvineKey(prefix))", topology: topology)
         await rollout.wait(client, timeout: values[.timeout])
         return rollout
     }

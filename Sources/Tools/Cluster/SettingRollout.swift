@@ -23,7 +23,7 @@ package struct SettingRollout: Sendable {
     }
 
     /// Polls the members until all live ones have applied the change, or the time is up.
-    package mutating func wait(_ client: Client, timeout: Duration) async {
+    package mutating func wait(_ client: GrepvineClient, timeout: Duration) async {
         let deadline = ContinuousClock.now + timeout
         while true {
             if let memberList = try? await MemberList.fetch(client) {

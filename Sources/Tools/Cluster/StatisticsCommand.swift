@@ -12,7 +12,7 @@ extension Command {
                 + " 3 means that the totals are incomplete."
         ]
     ) { invocation in
-        let prefix = try Key.checkedPrefix(invocation.arguments.first?.bytes ?? [])
+        let prefix = try GrepvineKey.checkedPrefix(invocation.arguments.first?.bytes ?? [])
         let query = StatisticsQuery(prefix: prefix)
         let statistics = try await invocation.cluster.use { try await $0.statistics(query) }
         invocation.print(statistics.table, json: statistics.json)

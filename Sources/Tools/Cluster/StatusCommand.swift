@@ -13,7 +13,7 @@ extension Command {
         ]
     ) { invocation in
         let health = try await invocation.cluster.use { client in
-            do throws(Failure) {
+            do throws(GrepvineFailure) {
                 return try await ClusterHealth.query(client)
             } catch {
                 guard error.code == .notReady else { throw error }
@@ -26,7 +26,9 @@ extension Command {
 }
 
 extension ClusterHealth {
-    package static func query(_ client: Client) async throws(Failure) -> ClusterHealth {
+    package static func query(_ client: GrepvineClient) async throws(GrepvineFailure)
+        -> ClusterHealth
+    {
         let memberList = try await MemberList.fetch(client)
         let nodes = await withTaskGroup(of: (Int, MemberHealth).self) { group in
             for (index, member) in memberList.members.enumerated() {
@@ -47,12 +49,14 @@ extension ClusterHealth {
     }
 
     /// Queries one member's health.
-    private static func query(_ member: MemberStatus, at address: Address?, _ client: Client) async
+    private static func query(
+        _ member: GrepvineMember, at address: GrepvineAddress?, _ client: GrepvineClient
+    ) async
         -> MemberHealth
     {
         var node = MemberHealth(member: member)
         guard node.isWorthAsking else { return node }
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             node.health = try await client.health(of: address)
             node.repair = try await client.repair(of: address)
             node.settings = try await client.settings(of: address)

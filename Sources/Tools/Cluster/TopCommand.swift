@@ -16,8 +16,8 @@ extension Command {
 }
 
 extension Invocation {
-    fileprivate func showTop(_ client: Client) async throws -> ExitCode {
-        let prefix = try Key.checkedPrefix(values[.keyPrefix]?.bytes ?? [])
+    fileprivate func showTop(_ client: GrepvineClient) async throws -> ExitCode {
+        let prefix = try GrepvineKey.checkedPrefix(values[.keyPrefix]?.bytes ?? [])
         var query = StatisticsQuery(prefix: prefix, limit: values[.topLimit])
         let isLive = console.output.isTerminal && !values[.topOnce] && !values[.json]
         var (walk, nextWalk) = (PrefixStatistics(), ContinuousClock.now)
@@ -60,7 +60,7 @@ extension GrepvineTop {
         return "\n\(first)\n" + TextTable.text([["prefixes", "keys", "size"]] + groups)
     }
 
-    private static func name(_ key: Key) -> String {
+    private static func name(_ key: GrepvineKey) -> String {
         key.bytes.isEmpty ? "(none)" : Job.printable(BinaryExcerpt.escaping(key.bytes[...]))
     }
 

@@ -45,7 +45,7 @@ struct GrepRun {
     let request: GrepCommandOptions
     let console: Console
 
-    func run(_ client: Client) async throws -> ExitCode {
+    func run(_ client: GrepvineClient) async throws -> ExitCode {
         var printer = GrepPrinter(request.style)
         var summary = GrepSummary()
         let start = CurrentProcess.monotonicNanoseconds

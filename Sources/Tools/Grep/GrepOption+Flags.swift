@@ -55,7 +55,7 @@ extension GrepRequestBuilder {
                 }
             }
         }
-        query.keyPrefix = try Key.checkedPrefix(
+        query.keyPrefix = try GrepvineKey.checkedPrefix(
             DatabaseKeyPrefix.prefix(query.database ?? 0) + query.keyPrefix)
     }
 
@@ -68,11 +68,11 @@ extension GrepRequestBuilder {
         case .number: return Array(String(input.value() as Int).utf8)
         case .text(.time, _, _):
             let text: String = input.value()
-            if let time = WallTime(local: text, now: SystemClock.wall()) {
+            if let time = GrepvineTime(local: text, now: SystemClock.wall()) {
                 return Array(time.rfc3339.utf8)
             }
             let isAge = (DurationFormat.parse(text) ?? .zero) >= .milliseconds(1)
-            if isAge || WallTime(rfc3339: text) != nil { return Array(text.utf8) }
+            if isAge || GrepvineTime(rfc3339: text) != nil { return Array(text.utf8) }
             throw GrepOptionError(
                 "invalid value `\(text)`; expected a duration such as 15m, or a time such as 09:00,"
                     + " 2026-12-29, '2026-12-29 09:00' or 2026-12-29T09:00:00Z")

@@ -18,7 +18,7 @@ struct GrepPrinter {
     }
 
     /// Appends the formatted hit to `bytes`.
-    mutating func print(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+    mutating func print(_ hit: GrepHit, to bytes: inout [UInt8]) {
         guard !style.omitsHits else { return statistics.add(hit, printed: 0) }
         if style.timestamps {
             let time = hit.time.rfc3339
@@ -51,7 +51,7 @@ struct GrepPrinter {
         }
     }
 
-    private mutating func printLines(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+    private mutating func printLines(_ hit: GrepHit, to bytes: inout [UInt8]) {
         let hit = style.hidesBinaryLines ? hit.withoutBinaryLines : hit
         if style.joinsRecords, let line = hit.lines.first, line.number == 1, !line.hasLineFeed,
             hit.binaryOffset == nil
@@ -75,7 +75,7 @@ struct GrepPrinter {
         if let offset = hit.binaryOffset { printBinary(hit.key, at: offset, to: &bytes) }
     }
 
-    private mutating func printPrelude(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+    private mutating func printPrelude(_ hit: GrepHit, to bytes: inout [UInt8]) {
         if hasPrintedLines {
             if style.heading {
                 bytes += style.lineEnd
@@ -87,14 +87,14 @@ struct GrepPrinter {
         if style.heading, style.showsKeys { printKeyLine(hit, to: &bytes) }
     }
 
-    private func printKeyLine(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+    private func printKeyLine(_ hit: GrepHit, to bytes: inout [UInt8]) {
         bytes += linePrinter.timestamp
         linePrinter.print(key: hit.key, to: &bytes)
         bytes += encodings(of: hit)
         bytes += style.endsKeysWithNUL ? [0] : style.lineEnd
     }
 
-    private func encodings(of hit: DocumentHit) -> [UInt8] {
+    private func encodings(of hit: GrepHit) -> [UInt8] {
         style.showsEncodings && !hit.encodings.isEmpty ? Array(" (\(hit.encodings))".utf8) : []
     }
 
@@ -104,7 +104,7 @@ struct GrepPrinter {
     }
 
     /// Appends ripgrep's notice for a binary document, which explains why no more lines follow.
-    private mutating func printBinary(_ key: Key, at offset: Int, to bytes: inout [UInt8]) {
+    private mutating func printBinary(_ key: GrepvineKey, at offset: Int, to bytes: inout [UInt8]) {
         bytes += linePrinter.timestamp
         if style.showsKeys {
             linePrinter.print(key: key, to: &bytes)
@@ -114,7 +114,7 @@ struct GrepPrinter {
         hasPrintedLines = true
     }
 
-    private func printCount(_ count: Int, _ hit: DocumentHit, to bytes: inout [UInt8]) {
+    private func printCount(_ count: Int, _ hit: GrepHit, to bytes: inout [UInt8]) {
         guard count > 0 else { return }
         bytes += linePrinter.timestamp
         if style.showsKeys {
@@ -127,10 +127,10 @@ struct GrepPrinter {
     }
 }
 
-extension DocumentHit {
+extension GrepHit {
     /// The hit without its lines that contain a NUL byte. If one of them matches, the hit has the
     /// offset of that byte instead.
-    fileprivate var withoutBinaryLines: DocumentHit {
+    fileprivate var withoutBinaryLines: GrepHit {
         guard lines.contains(where: { memchr($0.bytes, 0, $0.bytes.count) != nil }) else {
             return self
         }

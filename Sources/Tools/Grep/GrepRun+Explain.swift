@@ -4,7 +4,7 @@ import GrepvineSearch
 
 /// Implements `grep --explain`: prints the trigram query plan and each node's search statistics.
 extension GrepRun {
-    func explain(_ client: Client) async throws -> ExitCode {
+    func explain(_ client: GrepvineClient) async throws -> ExitCode {
         var query = request.query
         if query.target != .unreadableValues { (query.output, query.fields) = (.lineCounts, []) }
         let usesIndex = query.target == .values || query.target == .rawValues

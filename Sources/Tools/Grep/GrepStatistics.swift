@@ -8,7 +8,7 @@ struct GrepStatistics: Hashable, Sendable {
     private(set) var printed = 0
 
     /// Adds a hit to the totals.
-    mutating func add(_ hit: DocumentHit, printed bytes: Int) {
+    mutating func add(_ hit: GrepHit, printed bytes: Int) {
         documents += 1
         matchingLines.add(reported: hit.matchingLines)
         matches.add(reported: hit.matches)

@@ -12,13 +12,13 @@ struct LinePrinter {
 
     init(_ style: GrepStyle) { self.style = style }
 
-    func print(key: Key, to bytes: inout [UInt8]) {
+    func print(key: GrepvineKey, to bytes: inout [UInt8]) {
         if style.color { bytes += GrepColors.key }
         bytes += key.bytes
         if style.color { bytes += GrepColors.reset }
     }
 
-    func print(_ line: DocumentHit.Line, of key: Key, to bytes: inout [UInt8]) {
+    func print(_ line: GrepHit.Line, of key: GrepvineKey, to bytes: inout [UInt8]) {
         guard style.showsMatches, !line.matches.isEmpty else {
             printPrefix(line, key, line.offset, column: nil, to: &bytes)
             return printText(line.terminatedBytes, line, [], to: &bytes)
@@ -38,7 +38,7 @@ struct LinePrinter {
     }
 
     private func printPrefix(
-        _ line: DocumentHit.Line, _ key: Key, _ offset: Int, column: Int?,
+        _ line: GrepHit.Line, _ key: GrepvineKey, _ offset: Int, column: Int?,
         to bytes: inout [UInt8]
     ) {
         let separator = line.isMatch ? style.matchSeparator : style.contextFieldSeparator
@@ -67,7 +67,7 @@ struct LinePrinter {
     /// Prints `text` and a line terminator, even if `text` has none. `matches` are ranges of
     /// indexes into `text`.
     private func printText(
-        _ text: ArraySlice<UInt8>, _ line: DocumentHit.Line, _ matches: [Range<Int>],
+        _ text: ArraySlice<UInt8>, _ line: GrepHit.Line, _ matches: [Range<Int>],
         to bytes: inout [UInt8]
     ) {
         var (text, matches) = (text, matches)
@@ -134,7 +134,7 @@ struct LinePrinter {
 extension LinePrinter {
     /// Prints the placeholder or preview for a line longer than `--max-columns`.
     private func printLongLine(
-        _ text: ArraySlice<UInt8>, _ line: DocumentHit.Line, _ matches: [Range<Int>],
+        _ text: ArraySlice<UInt8>, _ line: GrepHit.Line, _ matches: [Range<Int>],
         to bytes: inout [UInt8]
     ) {
         defer { bytes += style.lineEnd }
@@ -163,7 +163,7 @@ extension LinePrinter {
     }
 }
 
-extension DocumentHit.Line {
+extension GrepHit.Line {
     /// The line's text, including its line feed if it has one.
     var terminatedBytes: ArraySlice<UInt8> { (hasLineFeed ? bytes + [.lineFeed] : bytes)[...] }
 }

@@ -9,7 +9,7 @@ struct RipgrepJSONEncoder {
     /// The `time` member of the current document's records; nil for none.
     var writeTime: String?
 
-    func begin(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+    func begin(_ hit: GrepHit, to bytes: inout [UInt8]) {
         appendRecord("begin", hit.key, to: &bytes) { json in
             if hit.version > .zero { json.member("version", "\(hit.version)") }
             if !hit.encodings.isEmpty { json.member("encodings", hit.encodings.names) }
@@ -18,7 +18,7 @@ struct RipgrepJSONEncoder {
 
     /// Appends the `end` record of a document. `hit` holds the document's totals, and `size` is the
     /// number of bytes printed for it.
-    func end(_ hit: DocumentHit, printed size: Int, to bytes: inout [UInt8]) {
+    func end(_ hit: GrepHit, printed size: Int, to bytes: inout [UInt8]) {
         appendRecord("end", hit.key, to: &bytes) { json in
             json.member("binary_offset", hit.binaryOffset)
             json.object("stats") { json in
@@ -66,7 +66,7 @@ struct RipgrepJSONEncoder {
     }
 
     func append(
-        _ line: DocumentHit.Line, of key: Key, to bytes: inout [UInt8]
+        _ line: GrepHit.Line, of key: GrepvineKey, to bytes: inout [UInt8]
     ) {
         appendRecord(line.isMatch ? "match" : "context", key, to: &bytes) { json in
             json.member("lines", data: Array(line.terminatedBytes))
@@ -83,7 +83,8 @@ struct RipgrepJSONEncoder {
     /// Appends one JSON line about a document. The `members` closure writes the fields of its
     /// `data` object that follow `path`.
     private func appendRecord(
-        _ type: String, _ key: Key, to bytes: inout [UInt8], _ members: (inout JSONWriter) -> Void
+        _ type: String, _ key: GrepvineKey, to bytes: inout [UInt8],
+        _ members: (inout JSONWriter) -> Void
     ) {
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("type", type)

@@ -6,7 +6,7 @@ import GrepvineJSON
 struct ChangePreview {
     private struct Matches {
         var count = 0
-        var keys: [Key] = []
+        var keys: [GrepvineKey] = []
         var unreadableValues = 0
         var untestedValues = 0
     }
@@ -16,9 +16,9 @@ struct ChangePreview {
 
     private let all: Matches
     private let collections: Matches
-    private var unreadableKeys: [Key] = []
+    private var unreadableKeys: [GrepvineKey] = []
 
-    init(_ work: GrepJob, _ client: Client, timeout: Duration?) async throws {
+    init(_ work: GrepJob, _ client: GrepvineClient, timeout: Duration?) async throws {
         let all = try await Self.search(work, client, timeout)
         var collections = Matches()
         // A hit does not include its document's type, so collections take a second search.
@@ -43,9 +43,9 @@ struct ChangePreview {
     }
 
     /// Previews the deletion of the keys that `--db`, `--prefix` and `--glob` select.
-    init(selection values: ResolvedSettings, _ client: Client) async throws {
+    init(selection values: ResolvedSettings, _ client: GrepvineClient) async throws {
         let all = try await Self.list(values, of: nil, client)
-        let collections = try await Self.list(values, of: ContentType.anyCollection, client)
+        let collections = try await Self.list(values, of: GrepvineContentType.anyCollection, client)
         (self.all, self.collections) = (all, collections)
     }
 
@@ -100,7 +100,7 @@ struct ChangePreview {
     }
 
     private static func list(
-        _ values: ResolvedSettings, of type: ContentType?, _ client: Client
+        _ values: ResolvedSettings, of type: GrepvineContentType?, _ client: GrepvineClient
     ) async throws -> Matches {
         var pages = try KeyPager(values, fromAllOwners: true, contentType: type)
         var matches = Matches()
@@ -116,7 +116,8 @@ struct ChangePreview {
     }
 
     private static func search(
-        _ work: GrepJob, _ client: Client, _ timeout: Duration?, keeping limit: Int = maxKeys
+        _ work: GrepJob, _ client: GrepvineClient, _ timeout: Duration?,
+        keeping limit: Int = maxKeys
     )
         async throws -> Matches
     {

@@ -48,7 +48,7 @@ struct GrepChange {
         }
     }
 
-    func run(_ client: Client) async throws -> ExitCode {
+    func run(_ client: GrepvineClient) async throws -> ExitCode {
         var work = GrepJob(query, action)
         // The cutoff precedes the count, so the job changes no document that was not counted.
         if !values[.dryRun] { work.cutoff = try await client.jobs(.cutoff).cutoff }

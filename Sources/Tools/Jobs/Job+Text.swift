@@ -52,7 +52,7 @@ extension Job {
         return TextTable.text([header] + rows, leftAligned: header.count)
     }
 
-    func details(at now: WallTime) -> String {
+    func details(at now: GrepvineTime) -> String {
         var rows = [["job", id], ["kind", specification.kind], ["state", state.rawValue]]
         rows += selection.map { [$0.name, Self.printable($0.value)] }
         rows += [["owner", owner.name], ["created", createdAt.rfc3339]]

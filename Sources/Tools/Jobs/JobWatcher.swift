@@ -20,7 +20,7 @@ struct JobWatcher {
     }
 
     /// Creates a job and, unless `--no-wait` was given, waits for it.
-    static func start(_ work: JobSpecification, _ client: Client, _ invocation: Invocation)
+    static func start(_ work: JobSpecification, _ client: GrepvineClient, _ invocation: Invocation)
         async throws -> ExitCode
     {
         // With an ID of its own, the client can repeat the request after a lost reply.
@@ -45,7 +45,7 @@ struct JobWatcher {
     }
 
     /// - Parameter known: The report of the job's creation, if the command has created it.
-    func wait(_ client: Client, from known: JobReport? = nil, timeout: Duration? = nil)
+    func wait(_ client: GrepvineClient, from known: JobReport? = nil, timeout: Duration? = nil)
         async throws -> ExitCode
     {
         let (console, hint) = (console, continuationHint)

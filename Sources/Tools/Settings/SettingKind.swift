@@ -151,9 +151,9 @@ package indirect enum SettingKind: Hashable, Sendable {
         case .choice(let choices): choices.contains(part.lowercased())
         case .keyword(let words, let kind): words.contains(part.lowercased()) || kind.accepts(part)
         case .percentage: PercentFormat.parse(part) != nil
-        case .host: Address.isValid(host: part)
+        case .host: GrepvineAddress.isValid(host: part)
         case .address(let port): AddressFormat.parse(part, port: port) != nil
-        case .secretKey: SecretKey(text: part) != nil
+        case .secretKey: GrepvineSecretKey(text: part) != nil
         case .list(let kind), .repeated(let kind): kind.accepts(part)
         }
     }

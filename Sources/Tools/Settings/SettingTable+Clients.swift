@@ -38,7 +38,7 @@ extension Setting {
         atLeast, partition, watchRepair, contentType,
     ]
 
-    package static let server = Flag<[Address]>(
+    package static let server = Flag<[GrepvineAddress]>(
         key: "server", .list(.node), default: .text("127.0.0.1:7946"), .connection,
         for: clientCommands,
         "Addresses of nodes to connect to, tried in order; one reachable node is enough.")
@@ -50,8 +50,8 @@ extension Setting {
                 && !(keyListingCommands + rebalanceCommands).contains($0)
         }
             + ["config show"], "Timeout for each request.")
-    package static let consistency = Flag<Consistency?>(
-        key: "consistency", .choice(of: Consistency.self), .connection,
+    package static let consistency = Flag<GrepvineConsistency?>(
+        key: "consistency", .choice(of: GrepvineConsistency.self), .connection,
         for: ["get", "set", "del", "ttl", "expire", "load", "bench", "restore", "import"],
         "Consistency level: how many replicas must reply. Default: the node's setting.")
     static let lockWait = Flag<Duration>(
@@ -91,7 +91,7 @@ extension Setting {
     static let watchRepair = Flag<Bool>(
         flag: "watch", .toggle, .general, for: ["repair"],
         "Print progress and wait until all reachable replicas are in sync.")
-    static let contentType = Flag<ContentType>(
+    static let contentType = Flag<GrepvineContentType>(
         flag: "type", .choice(["bytes", "text", "json"]), default: .text("text"), .general,
         for: ["set"], "Content type to store with the value.")
 

@@ -78,7 +78,7 @@ extension Duration: SettingValue {
     package func text(as kind: SettingKind) -> String? { DurationFormat.text(self) }
 }
 
-extension ContentType: SettingValue {
+extension GrepvineContentType: SettingValue {
     package static func parse(_ input: SettingInput) -> Self? {
         [Self.bytes, .text, .json].first { $0.name == input.text }
     }
@@ -96,7 +96,7 @@ extension Probability: SettingValue {
     }
 }
 
-extension Address: SettingValue {
+extension GrepvineAddress: SettingValue {
     package static func parse(_ input: SettingInput) -> Self? {
         input.text.flatMap { AddressFormat.parse($0, port: input.kind.defaultPort) }
     }
@@ -123,6 +123,6 @@ extension Optional: SettingValue where Wrapped: SettingValue {
     package func text(as kind: SettingKind) -> String? { flatMap { $0.text(as: kind) } }
 }
 
-extension Consistency: SettingValue {}
+extension GrepvineConsistency: SettingValue {}
 extension GrepQuery.Consistency: SettingValue {}
 extension Role: SettingValue {}

@@ -4,12 +4,12 @@ import GrepvineDistCore
 /// Polls the cluster for topology reports. It stays with one node, and turns to the other members
 /// when that one fails or leaves.
 struct TopologyWatcher {
-    private let client: Client
+    private let client: GrepvineClient
     private let console: Console
     private let timeout: Duration?
     private let startedAt = ContinuousClock.now
     /// The nodes to ask, beginning with the one that replied last.
-    private var addresses: [Address]
+    private var addresses: [GrepvineAddress]
     /// The newest topology seen. A node that reports an older one is passed over.
     private var newest: Topology?
 
@@ -21,7 +21,7 @@ struct TopologyWatcher {
     private static let maxExitTime = Duration.seconds(60)
 
     /// - Parameter timeout: The limit for all waiting together; nil for none.
-    init(_ client: Client, _ console: Console, timeout: Duration?) {
+    init(_ client: GrepvineClient, _ console: Console, timeout: Duration?) {
         (self.client, self.console, self.timeout) = (client, console, timeout)
         addresses = client.configuration.seeds
     }
@@ -35,8 +35,8 @@ struct TopologyWatcher {
     }
 
     /// Returns the report of the first node that has a current one.
-    mutating func fetch() async throws(Failure) -> TopologyReport {
-        var failure = Failure(.unreachable, "no node has replied")
+    mutating func fetch() async throws(GrepvineFailure) -> TopologyReport {
+        var failure = GrepvineFailure(.unreachable, "no node has replied")
         for address in addresses {
             do {
                 let report = try await client.topologyReport(of: address, timeout: requestTimeout)
@@ -44,12 +44,13 @@ struct TopologyWatcher {
                 if let newest,
                     topology.clusterID != newest.clusterID || topology.epoch < newest.epoch
                 {
-                    failure = Failure(.stale, "\(address) does not have the current topology")
+                    failure = GrepvineFailure(
+                        .stale, "\(address) does not have the current topology")
                     continue
                 }
                 newest = topology
                 let others = topology.members.map(\.address) + client.configuration.seeds
-                var seen: Set<Address> = []
+                var seen: Set<GrepvineAddress> = []
                 addresses = ([address] + others).filter { seen.insert($0).inserted }
                 return report
             } catch {
@@ -61,7 +62,7 @@ struct TopologyWatcher {
     }
 
     /// Sends a change to the node that replied last, whose view the caller has seen.
-    mutating func submit(_ change: TopologyChange) async throws(Failure) -> Topology {
+    mutating func submit(_ change: TopologyChange) async throws(GrepvineFailure) -> Topology {
         // The node gives up first, and says whether the change may still take effect.
         let topology = try await client.change(
             topology: change, at: addresses.first, timeout: Self.maxSilence)
@@ -99,7 +100,7 @@ struct TopologyWatcher {
 
     /// Like `fetch`, but returns nil after a failure that may pass.
     private mutating func fetchIfAvailable(silentSince: Duration, hasReport: Bool)
-        async throws(Failure) -> TopologyReport?
+        async throws(GrepvineFailure) -> TopologyReport?
     {
         do {
             return try await fetch()

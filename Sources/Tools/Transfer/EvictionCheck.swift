@@ -36,11 +36,11 @@ package struct EvictionCheck: Sendable {
         }
     }
 
-    private let client: Client
+    private let client: GrepvineClient
     private let console: Console
     private let before: Sample
 
-    package init(_ client: Client, _ console: Console) async {
+    package init(_ client: GrepvineClient, _ console: Console) async {
         before = await Self.sample(client, after: nil)
         (self.client, self.console) = (client, console)
     }
@@ -57,10 +57,10 @@ package struct EvictionCheck: Sendable {
         return .partial
     }
 
-    private static func sample(_ client: Client, after earlier: Sample?) async -> Sample {
+    private static func sample(_ client: GrepvineClient, after earlier: Sample?) async -> Sample {
         var result = Sample()
         let topology: Topology
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             topology = try await client.topology()
         } catch {
             guard earlier?.mayEvict != false else { return Sample(mayEvict: false) }
@@ -72,8 +72,8 @@ package struct EvictionCheck: Sendable {
         }
         for member in topology.members {
             // A single node may advertise a loopback address.
-            let address: Address? = topology.members.count == 1 ? nil : member.address
-            do throws(Failure) {
+            let address: GrepvineAddress? = topology.members.count == 1 ? nil : member.address
+            do throws(GrepvineFailure) {
                 result.counts[member.id] = try await client.health(of: address).evictions
             } catch {
                 result.failures[member.id] = "\(member.name): \(error.cause)"

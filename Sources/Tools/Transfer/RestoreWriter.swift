@@ -12,22 +12,24 @@ package struct RestoreWriter {
     /// within the node's time limit for one command.
     private static let partSizes = [8 << 20, 2 << 20, 512 << 10, 128 << 10]
 
-    package let client: Client
-    package let level: Consistency?
+    package let client: GrepvineClient
+    package let level: GrepvineConsistency?
 
-    package init(client: Client, level: Consistency?) {
+    package init(client: GrepvineClient, level: GrepvineConsistency?) {
         (self.client, self.level) = (client, level)
     }
 
     /// Writes a value, and returns the reason if that fails.
-    package func failure(writing value: StoredValue, to key: Key) async -> Failure? {
+    package func failure(writing value: StoredValue, to key: GrepvineKey) async -> GrepvineFailure?
+    {
         guard !value.contentType.isInternal else {
-            return Failure(.badRequest, "the backup has it as a chunk or another internal record")
+            return GrepvineFailure(
+                .badRequest, "the backup has it as a chunk or another internal record")
         }
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             let isCollection = value.contentType.isCollection
             if !isCollection || value.bytes.count <= Self.maxPlainSize {
-                do throws(Failure) {
+                do throws(GrepvineFailure) {
                     try await set(key, to: value)
                     return nil
                 } catch {
@@ -45,10 +47,10 @@ package struct RestoreWriter {
     /// Writes a value and retries transient failures. Returns the reason if the cluster rejects
     /// this key or value, and throws a failure that other keys would meet too.
     func rejection(
-        writing value: StoredValue, to key: Key, _ retries: RetryPolicy
-    ) async throws(Failure) -> Failure? {
-        do throws(Failure) {
-            try await retries.run { () throws(Failure) in
+        writing value: StoredValue, to key: GrepvineKey, _ retries: RetryPolicy
+    ) async throws(GrepvineFailure) -> GrepvineFailure? {
+        do throws(GrepvineFailure) {
+            try await retries.run { () throws(GrepvineFailure) in
                 if let failure = await failure(writing: value, to: key) { throw failure }
             }
             return nil
@@ -60,20 +62,20 @@ package struct RestoreWriter {
         }
     }
 
-    private func set(_ key: Key, to value: StoredValue) async throws(Failure) {
+    private func set(_ key: GrepvineKey, to value: StoredValue) async throws(GrepvineFailure) {
         let (bytes, expiry) = value.recordContents
         try await client.setWithRetries(
-            key, bytes, value.contentType, expiration: expiry.map(Expiration.at) ?? .never,
+            key, bytes, value.contentType, expiration: expiry.map(GrepvineExpiration.at) ?? .never,
             at: level)
     }
 
     /// Uploads a collection, from the beginning after each failure. If it gives up, it deletes the
     /// parts that it has written.
-    private func upload(_ value: StoredValue, to key: Key) async throws(Failure) {
+    private func upload(_ value: StoredValue, to key: GrepvineKey) async throws(GrepvineFailure) {
         var isPartial = false
         for partSize in Self.partSizes {
             let upload = CollectionUpload(value, to: key, partSize: partSize)
-            do throws(Failure) {
+            do throws(GrepvineFailure) {
                 var checkpoint: Int64 = 0
                 for part in 0..<upload.partCount {
                     checkpoint = try await send(
@@ -92,23 +94,25 @@ package struct RestoreWriter {
 
     /// Sends one part and returns its checkpoint. Only a part that was certainly not applied is
     /// sent again.
-    private func send(_ part: AtomicCommand, on key: Key) async throws(Failure) -> Int64 {
-        func isTransient(_ failure: Failure) -> Bool {
+    private func send(_ part: AtomicCommand, on key: GrepvineKey) async throws(GrepvineFailure)
+        -> Int64
+    {
+        func isTransient(_ failure: GrepvineFailure) -> Bool {
             failure.isRetryable && failure.isDefinite && failure.code != .timedOut
         }
         let reply = try await RetryPolicy.run(attempts: 5, while: isTransient) {
             try await client.execute(part, on: key, nil).reply
         }
         if case .integer(let checkpoint) = reply { return checkpoint }
-        throw Failure(.conflict, "the collection was changed while it was being restored")
+        throw GrepvineFailure(.conflict, "the collection was changed while it was being restored")
     }
 }
 
-extension Client {
+extension GrepvineClient {
     /// Throws if any owner has a key of the listing for which `isSelected` holds, or if some
     /// partitions cannot be searched.
     package func requireNoKeys(
-        in listing: GrepQuery, where isSelected: ((Key) -> Bool)? = nil
+        in listing: GrepQuery, where isSelected: ((GrepvineKey) -> Bool)? = nil
     ) async throws {
         var query = listing
         query.options.searchesAllOwners = true

@@ -40,7 +40,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     }
 
     /// Reads the feed until a flag, a signal or a closed output ends it.
-    func run(_ client: Client) async throws -> ExitCode {
+    func run(_ client: GrepvineClient) async throws -> ExitCode {
         let task = Task {
             var run = self
             return try await run.readAndFinish(client)
@@ -60,13 +60,13 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         }
     }
 
-    private mutating func readAndFinish(_ client: Client) async throws -> ExitCode {
+    private mutating func readAndFinish(_ client: GrepvineClient) async throws -> ExitCode {
         let end: End
         do {
             end = try await read(FeedReader(client, query, retryFor: options.retryFor))
         } catch is CancellationError {
             end = .stopped
-        } catch let failure as Failure {
+        } catch let failure as GrepvineFailure {
             try handOverCursor()
             throw failure
         }

@@ -25,7 +25,7 @@ extension Command {
             values, start: values[.existing] ? .existing : .now, cursor: values[.watchCursor],
             limit: values[.watchLimit], duration: values[.waitLimit])
         var query = ChangeQuery()
-        query.prefix = try Key.checkedPrefix(invocation.arguments.first?.bytes ?? [])
+        query.prefix = try GrepvineKey.checkedPrefix(invocation.arguments.first?.bytes ?? [])
         query.includesValues = values[.printValues]
         query.includesExpiries = values[.expiries]
         let printer = ChangePrinter(isJSON: values[.json])

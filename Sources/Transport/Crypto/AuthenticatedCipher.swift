@@ -9,7 +9,7 @@ package final class AuthenticatedCipher {
     private let encryptContext: OpaquePointer
     private let decryptContext: OpaquePointer
 
-    package init(_ key: SecretKey) {
+    package init(_ key: GrepvineSecretKey) {
         guard let encryptContext = grepvine_gcm_create(key.bytes, 1),
             let decryptContext = grepvine_gcm_create(key.bytes, 0)
         else { preconditionFailure("AES-256-GCM is not available") }

@@ -28,7 +28,7 @@ package struct CredentialTask: Sendable {
     /// some tens of milliseconds.
     package func run() -> Result {
         let hashes = inputs.map { input in
-            let salt = input.salt ?? Array(SecretKey.random().bytes.prefix(16))
+            let salt = input.salt ?? Array(GrepvineSecretKey.random().bytes.prefix(16))
             var hash = [UInt8](repeating: 0, count: 32)
             let digest = input.digest.map { CChar(truncatingIfNeeded: $0) }
             let status = EVP_PBE_scrypt(
@@ -38,7 +38,7 @@ package struct CredentialTask: Sendable {
         }
         return Result(
             id: id, hashes: hashes,
-            randomBytes: SecretKey.random().bytes + SecretKey.random().bytes)
+            randomBytes: GrepvineSecretKey.random().bytes + GrepvineSecretKey.random().bytes)
     }
 }
 

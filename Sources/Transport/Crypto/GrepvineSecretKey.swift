@@ -32,7 +32,7 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
     /// process if the generator fails.
     public static func random() -> GrepvineSecretKey {
         var bytes = [UInt8](repeating: 0, count: size)
-        guard RAND_bytes(&bytes, Int32(size)) == 1, let key = SecretKey(bytes) else {
+        guard RAND_bytes(&bytes, Int32(size)) == 1, let key = GrepvineSecretKey(bytes) else {
             preconditionFailure("the system's random number generator failed")
         }
         return key
@@ -60,6 +60,3 @@ extension GrepvineSecretKey: CustomReflectable {
     /// A mirror without children, which keeps the key out of `dump`.
     public var customMirror: Mirror { Mirror(self, children: []) }
 }
-
-/// The short name of `GrepvineSecretKey` within the package.
-package typealias SecretKey = GrepvineSecretKey

@@ -21,7 +21,7 @@ package enum KeyringEnvelope {
     package static let maxSize = 512
 
     package static func encrypt(
-        _ content: [UInt8], _ purpose: Purpose, cluster: String, key: SecretKey,
+        _ content: [UInt8], _ purpose: Purpose, cluster: String, key: GrepvineSecretKey,
         cipher: AuthenticatedCipher, nonce: [UInt8]
     ) -> [UInt8] {
         precondition(

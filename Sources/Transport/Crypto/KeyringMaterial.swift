@@ -5,9 +5,9 @@ package import GrepvineDistCore
 package struct KeyringChangePayload: Hashable, Sendable {
     package var change: KeyringChange
     /// The secret key to add; nil for other changes.
-    package var addedKey: SecretKey?
+    package var addedKey: GrepvineSecretKey?
 
-    package init(_ change: KeyringChange, adding key: SecretKey? = nil) {
+    package init(_ change: KeyringChange, adding key: GrepvineSecretKey? = nil) {
         self.change = change
         addedKey = key
     }
@@ -39,7 +39,7 @@ package struct KeyringChangePayload: Hashable, Sendable {
         let operation: KeyringChange.Operation
         switch (kind, rest.isEmpty) {
         case (1, false):
-            guard let key = SecretKey(rest), key.id == id else { return nil }
+            guard let key = GrepvineSecretKey(rest), key.id == id else { return nil }
             addedKey = key
             operation = .add(id)
         case (2, true): operation = .use(id)
@@ -56,10 +56,10 @@ package struct KeyringChangePayload: Hashable, Sendable {
 package struct KeyringMaterial: Hashable, Sendable {
     package let ring: KeyringMetadata
     /// The secret keys, in the order of `ring.keys`.
-    package let keys: [SecretKey]
+    package let keys: [GrepvineSecretKey]
 
     /// Returns nil unless the IDs of `keys` equal `ring.keys`, in order.
-    package init?(_ ring: KeyringMetadata, _ keys: [SecretKey]) {
+    package init?(_ ring: KeyringMetadata, _ keys: [GrepvineSecretKey]) {
         guard ring.keys == keys.map(\.id) else { return nil }
         self.ring = ring
         self.keys = keys
@@ -76,11 +76,13 @@ package struct KeyringMaterial: Hashable, Sendable {
     package init?(_ content: ArraySlice<UInt8>) {
         var reader = ByteReader(content)
         guard let number = reader.readUInt64(), let primary = reader.readUInt32(),
-            reader.remaining <= KeyringMetadata.capacity * SecretKey.size
+            reader.remaining <= KeyringMetadata.capacity * GrepvineSecretKey.size
         else { return nil }
-        var keys: [SecretKey] = []
+        var keys: [GrepvineSecretKey] = []
         while reader.remaining > 0 {
-            guard let bytes = reader.read(count: SecretKey.size), let key = SecretKey(bytes) else {
+            guard let bytes = reader.read(count: GrepvineSecretKey.size),
+                let key = GrepvineSecretKey(bytes)
+            else {
                 return nil
             }
             keys.append(key)

@@ -13,7 +13,7 @@ package enum SystemClock {
         } while instant().nanoseconds - monotonic.nanoseconds > 20_000_000
         let fraction: Int64 = nanoseconds % 1_000_000 * 65_536 / 1_000_000
         return MonotonicAndWallTime(
-            instant: monotonic, wall: WallTime(milliseconds: nanoseconds / 1_000_000),
+            instant: monotonic, wall: GrepvineTime(milliseconds: nanoseconds / 1_000_000),
             wallFraction: UInt16(clamping: fraction))
     }
 
@@ -31,7 +31,7 @@ package enum SystemClock {
     }
 
     /// Returns the wall-clock time, which can jump when the system time is set.
-    package static func wall() -> WallTime {
-        WallTime(milliseconds: grepvine_wall_time() / 1_000_000)
+    package static func wall() -> GrepvineTime {
+        GrepvineTime(milliseconds: grepvine_wall_time() / 1_000_000)
     }
 }

@@ -1,10 +1,10 @@
 package import GrepvineDistCore
 
-extension Address {
+extension GrepvineAddress {
     /// Returns whether `host` is a valid host name or IP address, without a port.
     package static func isValid(host: String) -> Bool {
         let labels = host.split(separator: ".", omittingEmptySubsequences: false)
-        let isNumeric = SocketAddress(Address(host: host, port: 1)) != nil
+        let isNumeric = SocketAddress(GrepvineAddress(host: host, port: 1)) != nil
         // The resolver would read `1.2.3` as 1.2.0.3, which is almost certainly a typo.
         if isNumeric { return host.contains(":") || labels.count == 4 }
         return host.utf8.count <= 253 && labels.last?.contains { !$0.isNumber } == true

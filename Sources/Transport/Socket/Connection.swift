@@ -34,13 +34,10 @@ package final class Connection {
     package static let readSize = 16 << 10
 
     /// The socket's file descriptor, or -1 after `close`.
-    @exclusivity(unchecked) package private(set) var descriptor: Int32
+    package private(set) var descriptor: Int32
     package let peer: SocketAddress
-    // Only one thread uses a connection, so these buffers skip Swift's exclusivity checks, which
-    // would cost as much as appending a short reply. The attribute has no effect in other modules,
-    // so those use the `input` and `output` accessors.
-    @exclusivity(unchecked) private var received = IOBuffer()
-    @exclusivity(unchecked) private var unsent = IOBuffer()
+    private var received = IOBuffer()
+    private var unsent = IOBuffer()
 
     package var input: IOBuffer {
         _read { yield received }
@@ -56,22 +53,22 @@ package final class Connection {
     package let inputLimit: Int
     /// The limit on unsent output, in bytes. The caller enforces it; see `isOverOutputLimit`.
     package let outputLimit: Int
-    @exclusivity(unchecked) package private(set) var bytesReceived: UInt64 = 0
-    @exclusivity(unchecked) package private(set) var bytesSent: UInt64 = 0
+    package private(set) var bytesReceived: UInt64 = 0
+    package private(set) var bytesSent: UInt64 = 0
     /// Whether the connection failed with ETIMEDOUT because the peer did not acknowledge sent data.
     package private(set) var didTimeOut = false
     /// Whether the last read from the socket filled all the buffer space offered, so the socket may
     /// have more data.
-    @exclusivity(unchecked) package private(set) var mayHaveMoreInput = false
+    package private(set) var mayHaveMoreInput = false
     /// Whether the non-blocking connect is still in progress. Call `finishConnecting` once the
     /// socket is writable.
-    @exclusivity(unchecked) package private(set) var isConnecting: Bool
+    package private(set) var isConnecting: Bool
     /// Whether `tls` or `offeredTLS` is set, so that plaintext connections test only this.
-    @exclusivity(unchecked) private var involvesTLS = false
-    @exclusivity(unchecked) private var tls: TLSStream?
+    private var involvesTLS = false
+    private var tls: TLSStream?
     /// The context to use if the first byte from the peer begins a TLS handshake.
     private var offeredTLS: TLSContext?
-    @exclusivity(unchecked) private var pipe: MemoryPipe?
+    private var pipe: MemoryPipe?
 
     /// Takes ownership of an accepted socket.
     package init(

@@ -17,7 +17,7 @@ package final class Listener: Sendable {
 
     /// Binds to `address` and listens. Resolving a host name may block. With port 0, the system
     /// chooses a port.
-    package init(_ address: Address, backlog: Int = 1024) throws(SocketError) {
+    package init(_ address: GrepvineAddress, backlog: Int = 1024) throws(SocketError) {
         guard var cAddress = try Resolver.resolve(address).first?.cAddress else {
             throw SocketError(.listen, address: address.description, code: EADDRNOTAVAIL)
         }

@@ -1,13 +1,12 @@
 /// A bounded multi-producer, single-consumer message queue between threads. Wakeups are coalesced,
 /// and the consumer takes all pending messages with one lock acquisition by swapping arrays.
 package final class Mailbox<Message: Sendable>: @unchecked Sendable {
-    // Sendable: the mutable properties are accessed only under the lock, which also makes
-    // exclusivity checks unnecessary.
+    // Sendable: the mutable properties are accessed only under the lock.
     @usableFromInline let lock = Lock()
-    @usableFromInline @exclusivity(unchecked) var messages: [Message] = []
-    @usableFromInline @exclusivity(unchecked) var isClosed = false
+    @usableFromInline var messages: [Message] = []
+    @usableFromInline var isClosed = false
     /// The number of `deferWakeups` calls that `endDeferral` has not matched yet.
-    @usableFromInline @exclusivity(unchecked) var deferrals = 0
+    @usableFromInline var deferrals = 0
     package let capacity: Int
     /// The number of pending messages at which the consumer is woken even during a deferral.
     package let maxDeferred: Int

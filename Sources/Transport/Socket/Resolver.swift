@@ -5,7 +5,7 @@ package import GrepvineDistCore
 package enum Resolver {
     /// Returns the addresses of a host in the system's order of preference. Blocks during the DNS
     /// lookup, so never call it on an event loop thread unless the host is numeric.
-    package static func resolve(_ address: Address) throws(SocketError) -> [SocketAddress] {
+    package static func resolve(_ address: GrepvineAddress) throws(SocketError) -> [SocketAddress] {
         if let numeric = SocketAddress(address) { return [numeric] }
         let capacity = 256
         let (count, found) = withUnsafeTemporaryAllocation(

@@ -11,7 +11,7 @@ package struct SocketAddress: Hashable, Sendable {
 
     /// Parses a numeric host such as `127.0.0.1`, `::1` or `fe80::1%eth0`. Returns nil for a host
     /// name; never performs a DNS lookup.
-    package init?(_ address: Address) {
+    package init?(_ address: GrepvineAddress) {
         var cAddress = grepvine_address()
         guard grepvine_address_parse(address.host, address.port, &cAddress) == 0 else { return nil }
         self.init(cAddress)
@@ -29,16 +29,16 @@ package struct SocketAddress: Hashable, Sendable {
         grepvine_address(high: high, low: low, scope: scope, port: port, family: isIPv6 ? 6 : 4)
     }
 
-    /// The numeric host and port as an `Address`. Each access formats a string, so cache the
+    /// The numeric host and port as an `GrepvineAddress`. Each access formats a string, so cache the
     /// result.
-    package var address: Address {
+    package var address: GrepvineAddress {
         var cAddress = cAddress
         let host = withUnsafeTemporaryAllocation(of: CChar.self, capacity: 64) { text in
             let code = grepvine_address_format(&cAddress, text.baseAddress, text.count)
             precondition(code == 0, "cannot format a numeric address")
             return String(cString: text.baseAddress.unsafelyUnwrapped)
         }
-        return Address(host: host, port: port)
+        return GrepvineAddress(host: host, port: port)
     }
 }
 

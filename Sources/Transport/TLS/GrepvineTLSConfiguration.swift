@@ -35,6 +35,3 @@ public struct GrepvineTLSConfiguration: Hashable, Sendable {
         return files
     }
 }
-
-/// The short name of `GrepvineTLSConfiguration` within the package.
-package typealias TLSConfiguration = GrepvineTLSConfiguration

@@ -5,10 +5,10 @@ import CPOSIX
 package final class TLSContext: @unchecked Sendable {
     // Sendable: the context is not changed after `init`, and OpenSSL lets threads share one.
     let pointer: OpaquePointer
-    package let configuration: TLSConfiguration
+    package let configuration: GrepvineTLSConfiguration
 
     /// Reads the files, and checks that the key belongs to the certificate.
-    package init(_ configuration: TLSConfiguration) throws(TLSError) {
+    package init(_ configuration: GrepvineTLSConfiguration) throws(TLSError) {
         guard let pointer = grepvine_tls_context_create() else {
             throw TLSError(file: configuration.caFile, reason: TLSError.takeReason())
         }

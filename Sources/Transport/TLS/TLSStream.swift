@@ -10,9 +10,9 @@ final class TLSStream {
     private let socket: UnsafeMutablePointer<TLSSocket>
     private let requiredName: String?
     // Only one thread uses a connection; see `Connection`.
-    @exclusivity(unchecked) private(set) var isEstablished = false
+    private(set) var isEstablished = false
     /// The result of every further read, once the input has ended or the stream has failed.
-    @exclusivity(unchecked) private var end: Connection.FillResult?
+    private var end: Connection.FillResult?
     private(set) var failure: String?
     private(set) var peerName: String?
     /// When the other end's certificate expires, in seconds since 1970.

@@ -21,7 +21,7 @@ extension Command {
         let began = SystemClock.now().wall
         var writer = try BackupWriter(directory)
         var progress = TransferProgress("keys", on: console)
-        var unreadable: [(key: Key, failure: Failure)] = []
+        var unreadable: [(key: GrepvineKey, failure: GrepvineFailure)] = []
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
         try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
@@ -123,7 +123,7 @@ extension BackupManifest {
 }
 
 extension Record {
-    fileprivate init(_ key: Key, _ entry: Entry) {
+    fileprivate init(_ key: GrepvineKey, _ entry: GrepvineEntry) {
         self.init(
             key: key, version: entry.version, kind: .value, expiry: entry.expiry,
             contentType: entry.contentType, value: entry.value)

@@ -48,7 +48,7 @@ private struct RestoreRun {
 
     private let console: Console
     private let manifest: BackupManifest
-    private let level: Consistency?
+    private let level: GrepvineConsistency?
     private let cluster: ClientFactory
     private var progress: TransferProgress
     private var failedWrites = 0
@@ -68,7 +68,7 @@ private struct RestoreRun {
             on: console)
     }
 
-    mutating func run(_ files: [String], _ client: Client) async throws -> ExitCode {
+    mutating func run(_ files: [String], _ client: GrepvineClient) async throws -> ExitCode {
         do {
             for path in files { try await restore(path, client) }
         } catch {
@@ -104,13 +104,13 @@ private struct RestoreRun {
         return missing == 0 && manifest.missing == 0 ? .success : .partial
     }
 
-    private mutating func restore(_ path: String, _ client: Client) async throws {
+    private mutating func restore(_ path: String, _ client: GrepvineClient) async throws {
         guard let file = try RecordFile(path, isCold: true, isBackup: true) else { return }
         var records = file.records.records
         let writer = RestoreWriter(client: client, level: level)
         var abortError: CommandError?
         let window = UploadWindow(allowsOvershoot: true)
-        await window.run { () -> ((key: Key, value: StoredValue, size: Int), Int)? in
+        await window.run { () -> ((key: GrepvineKey, value: StoredValue, size: Int), Int)? in
             while let stored = records.next() {
                 // Only a node's own log has such records, and metadata includes its dictionaries.
                 guard !stored.isCompressed, stored.contentType != .metadataRecord else { continue }
@@ -152,7 +152,7 @@ private struct RestoreRun {
     }
 
     /// Counts a failed write, and names the first few keys.
-    private mutating func report(_ commandError: CommandError, _ key: Key) {
+    private mutating func report(_ commandError: CommandError, _ key: GrepvineKey) {
         failedWrites += 1
         guard failedWrites <= Self.maxNamedFailures else { return }
         progress.warn("\(key) was not restored: \(commandError.message)")

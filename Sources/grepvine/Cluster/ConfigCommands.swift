@@ -41,7 +41,9 @@ extension Command {
 }
 
 extension Invocation {
-    fileprivate func confirmEviction(setting name: String, to value: String, _ client: Client)
+    fileprivate func confirmEviction(
+        setting name: String, to value: String, _ client: GrepvineClient
+    )
         async throws
     {
         guard !values[.confirmSetting] else { return }

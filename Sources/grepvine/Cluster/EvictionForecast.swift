@@ -7,7 +7,8 @@ import GrepvineTools
 /// An estimate of the data that nodes evict because a cluster setting changes.
 enum EvictionForecast {
     /// Returns the most bytes that one of the members that answer would evict.
-    static func bytes(setting name: String, to value: String, _ client: Client) async throws -> Int
+    static func bytes(setting name: String, to value: String, _ client: GrepvineClient) async throws
+        -> Int
     {
         // Only this policy deletes spilled values and keys without an expiry.
         if name == "eviction", value.lowercased() == "s3fifo" {

@@ -8,10 +8,10 @@ enum GossipKeyLoader {
     /// Returns the keys from `--gossip-key` and `--gossip-key-file`, primary key first; empty if
     /// neither is set.
     static func configured(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
-        -> [SecretKey]
+        -> [GrepvineSecretKey]
     {
         var keys =
-            values[.gossipKey].flatMap { SecretKey(text: $0) }.map { [$0] } ?? []
+            values[.gossipKey].flatMap { GrepvineSecretKey(text: $0) }.map { [$0] } ?? []
         guard let path = values[.gossipKeyFile] else { return keys }
         let more = try readKeys(path, console)
         keys += more.filter { !keys.contains($0) }
@@ -26,16 +26,18 @@ enum GossipKeyLoader {
 
     /// Reads a file with one key per line. Blank lines and lines that begin with `#` are ignored.
     static func readKeys(_ path: RawArgument, _ console: Console) throws(CommandError)
-        -> [SecretKey]
+        -> [GrepvineSecretKey]
     {
         let bytes = try console.readFile(path)
-        do { return try SecretKey.keys(inFile: bytes, named: "\(path)") } catch {
+        do { return try GrepvineSecretKey.keys(inFile: bytes, named: "\(path)") } catch {
             throw CommandError(error.message)
         }
     }
 
     /// Reads one key from an argument: `@FILE`, `-` for standard input, or the key itself.
-    static func key(_ argument: RawArgument, _ console: Console) throws(CommandError) -> SecretKey {
+    static func key(_ argument: RawArgument, _ console: Console) throws(CommandError)
+        -> GrepvineSecretKey
+    {
         if argument == "-" || argument.hasPrefix("@") {
             let path = argument == "-" ? "/dev/stdin" : argument.dropFirst(1)
             let keys = try readKeys(path, console)
@@ -44,7 +46,7 @@ enum GossipKeyLoader {
             }
             return keys[0]
         }
-        guard let key = argument.text.flatMap({ SecretKey(text: $0) }) else {
+        guard let key = argument.text.flatMap({ GrepvineSecretKey(text: $0) }) else {
             throw CommandError(
                 "invalid key; expected 32 bytes in base64 or hexadecimal, @FILE, or `-`"
                     + " for standard input")
@@ -60,7 +62,7 @@ enum GossipKeyLoader {
     }
 }
 
-extension ServerConfiguration {
+extension GrepvineServerConfiguration {
     /// Sets the gossip keys and encryption mode. Throws if the mode needs a key and there is
     /// neither a key nor a data directory that could hold one.
     mutating func useGossipKeys(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
@@ -72,7 +74,7 @@ extension ServerConfiguration {
             gossipKeys = try GossipKeyLoader.readKeys(path, console)
             guard !gossipKeys.isEmpty else { throw CommandError("\(path): found no key") }
             // Gossip takes the same steps as TLS when a running cluster turns both on.
-            gossipEncryption = tlsMode.flatMap { GossipEncryption(rawValue: $0.rawValue) }
+            gossipEncryption = tlsMode.flatMap { NodeGossipEncryption(rawValue: $0.rawValue) }
         }
         guard let mode else { return }
         gossipEncryption = mode

@@ -20,7 +20,7 @@ extension Command {
         "keyring generate", summary: "Generate a gossip encryption key and print it."
     ) { invocation in
         var text: [UInt8] = []
-        Base64.append(SecretKey.random().bytes, to: &text)
+        Base64.append(GrepvineSecretKey.random().bytes, to: &text)
         invocation.console.output.write(String(decoding: text, as: UTF8.self) + "\n")
         return .success
     }
@@ -75,7 +75,7 @@ extension Invocation {
     /// Reads the current keyring and applies `operation` on condition that its version is
     /// unchanged.
     fileprivate func change(
-        _ operation: KeyringChange.Operation, adding key: SecretKey? = nil
+        _ operation: KeyringChange.Operation, adding key: GrepvineSecretKey? = nil
     ) async throws -> ExitCode {
         var keys = try GossipKeyLoader.configured(values, console)
         if keys.isEmpty, let directory = values[.tlsDir] {

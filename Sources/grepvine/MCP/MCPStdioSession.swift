@@ -11,7 +11,7 @@ import Synchronization
 final class MCPStdioSession: Sendable {
     let output: BufferedOutput
     private let server: MCPServer
-    private let client: Client
+    private let client: GrepvineClient
     private let calls = Mutex(Calls())
 
     private struct Calls {
@@ -25,7 +25,7 @@ final class MCPStdioSession: Sendable {
 
     static let maxCalls = 64
 
-    init(_ server: MCPServer, _ client: Client, output: BufferedOutput) {
+    init(_ server: MCPServer, _ client: GrepvineClient, output: BufferedOutput) {
         (self.server, self.client, self.output) = (server, client, output)
     }
 
@@ -69,7 +69,7 @@ final class MCPStdioSession: Sendable {
             guard calls.running.count < Self.maxCalls else {
                 var call = call
                 let text = "\(Self.maxCalls) calls are running; nothing was executed"
-                return call.fail(Failure(.overloaded, text))
+                return call.fail(GrepvineFailure(.overloaded, text))
             }
             calls.started += 1
             let number = calls.started

@@ -21,7 +21,7 @@ extension Command {
             """
             the settings are valid
               name    \(node.name)
-              listen  \(Address(host: base.listenHost, port: base.port))
+              listen  \(GrepvineAddress(host: base.listenHost, port: base.port))
               seeds   \(seeds.isEmpty ? "none" : seeds)
               data    \(base.dataDirectory ?? "in memory only")
               TLS     \(base.tls == nil ? "off" : (base.tlsMode ?? .require).rawValue)

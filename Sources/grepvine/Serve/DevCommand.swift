@@ -49,12 +49,14 @@ enum DevCluster {
 
     /// Waits until all nodes are healthy. Returns false after 30 seconds or if shutdown is
     /// requested.
-    static func waitUntilReady(_ servers: [Server], before shutdown: Interruption) async -> Bool {
+    static func waitUntilReady(_ servers: [GrepvineServer], before shutdown: Interruption) async
+        -> Bool
+    {
         let seeds = servers.map(\.address)
         let clock = ContinuousClock()
         let deadline = clock.now + .seconds(30)
-        var configuration = ClientConfiguration(seeds: seeds)
-        configuration.tls = certificatePath(of: servers[0]).map(TLSConfiguration.client)
+        var configuration = GrepvineClientConfiguration(seeds: seeds)
+        configuration.tls = certificatePath(of: servers[0]).map(GrepvineTLSConfiguration.client)
         let isFormed = try? await withClient(configuration) { client in
             while clock.now < deadline, !shutdown.test() {
                 var ready = 0
@@ -87,7 +89,7 @@ enum DevCluster {
         return directory
     }
 
-    private static func certificatePath(of server: Server) -> String? {
+    private static func certificatePath(of server: GrepvineServer) -> String? {
         server.configuration.tls.map { String($0.caFile.dropLast("/ca.pem".count)) }
     }
 
@@ -95,10 +97,10 @@ enum DevCluster {
         _ values: ResolvedSettings, certificates: CertificateDirectory? = nil,
         spanSink: SpanExporter? = nil
     )
-        throws -> [Server]
+        throws -> [GrepvineServer]
     {
         let count = values[.nodeCount]
-        var first = ServerConfiguration(common: values)
+        var first = GrepvineServerConfiguration(common: values)
         first.spanSink = spanSink
         if let certificates {
             first.tls = .node(directory: certificates.path)
@@ -106,13 +108,13 @@ enum DevCluster {
         }
         try first.checkPorts(count: count, flag: "--nodes")
         let seeds = (0..<count).map {
-            Address(host: first.listenHost, port: first.port + UInt16($0))
+            GrepvineAddress(host: first.listenHost, port: first.port + UInt16($0))
         }
         first.node.seeds = count == 1 ? [] : seeds
         first.node.expectedNodes = count == 1 ? nil : count
         return try (0..<count).map { index in
             let configuration = first.sibling(index, named: "n\(index + 1)", origin: "dev")
-            return try Server(
+            return try GrepvineServer(
                 configuration,
                 log: LogWriter(
                     values, name: configuration.node.name,
@@ -121,7 +123,7 @@ enum DevCluster {
     }
 
     /// Returns the startup message: each node's bound ports and some commands to try.
-    static func banner(_ servers: [Server]) -> String {
+    static func banner(_ servers: [GrepvineServer]) -> String {
         let first = servers[0]
         let directory = certificatePath(of: first)
         let redis = directory == nil ? "redis-cli -p" : "redis port"
@@ -131,14 +133,14 @@ enum DevCluster {
                 + (server.httpPort == 0 ? "" : "  http port \(server.httpPort)")
         }
         var server =
-            first.address == Address(host: "127.0.0.1", port: 7946)
+            first.address == GrepvineAddress(host: "127.0.0.1", port: 7946)
             ? "" : " --server \(first.address)"
         var more = "grepvine status\(server)"
         if let directory {
             server += " --tls-dir \(directory)"
             more = secureExamples(first, flags: server, directory).joined(separator: "\n  ")
         }
-        let site = Address(host: first.address.host, port: first.httpPort)
+        let site = GrepvineAddress(host: first.address.host, port: first.httpPort)
         let scheme = directory == nil ? "http" : "https"
         let console = first.httpPort == 0 ? "" : "\nWeb console: \(scheme)://\(site)/ui/\n"
         return """
@@ -157,7 +159,7 @@ enum DevCluster {
     }
 
     /// Returns commands that create a token and use it with other clients.
-    private static func secureExamples(_ server: Server, flags: String, _ directory: String)
+    private static func secureExamples(_ server: GrepvineServer, flags: String, _ directory: String)
         -> [String]
     {
         let (host, authority) = (server.address.host, "--cacert \(directory)/ca.pem")
@@ -170,7 +172,7 @@ enum DevCluster {
                     + " get greeting")
         }
         if server.httpPort != 0 {
-            let address = Address(host: host, port: server.httpPort)
+            let address = GrepvineAddress(host: host, port: server.httpPort)
             lines.append(
                 "curl \(authority) -H \"Authorization: Bearer $TOKEN\""
                     + " 'https://\(address)/v1/grep?pattern=hello'"

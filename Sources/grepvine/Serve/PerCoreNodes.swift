@@ -7,15 +7,17 @@ import GrepvineTransport
 /// share a host label, so replicas of a key go to different machines where possible.
 enum PerCoreNodes {
     /// Returns the configuration of each of `count` nodes.
-    static func configurations(_ base: ServerConfiguration, count: Int) throws(CommandError)
-        -> [ServerConfiguration]
+    static func configurations(_ base: GrepvineServerConfiguration, count: Int) throws(CommandError)
+        -> [GrepvineServerConfiguration]
     {
         guard count > 1 else { return [base] }
         try check(base, count)
         return (0..<count).map { configuration(of: $0, in: base, count: count) }
     }
 
-    private static func check(_ base: ServerConfiguration, _ count: Int) throws(CommandError) {
+    private static func check(_ base: GrepvineServerConfiguration, _ count: Int)
+        throws(CommandError)
+    {
         guard base.respPort == nil || base.node.respMode == .cluster else {
             throw CommandError(
                 "--cores \(count) requires --resp-mode cluster, which redirects Redis"
@@ -33,14 +35,15 @@ enum PerCoreNodes {
         }
     }
 
-    private static let minMemoryPerCore = ServerConfiguration.memoryRange.lowerBound
-    private static let minClientMemoryPerCore = ServerConfiguration.clientMemoryRange.lowerBound
+    private static let minMemoryPerCore = GrepvineServerConfiguration.memoryRange.lowerBound
+    private static let minClientMemoryPerCore = GrepvineServerConfiguration.clientMemoryRange
+        .lowerBound
 
     /// Derives the configuration of one core's node from that of the process. Cores are numbered
     /// from 0.
     static func configuration(
-        of core: Int, in base: ServerConfiguration, count: Int
-    ) -> ServerConfiguration {
+        of core: Int, in base: GrepvineServerConfiguration, count: Int
+    ) -> GrepvineServerConfiguration {
         let name =
             base.isNamedByHost
             ? HostName.withPort("\(base.port + UInt16(core))", of: HostName.current)
@@ -57,7 +60,7 @@ enum PerCoreNodes {
         perCore.node.expectedNodes = machines.map { $0 * count }
         perCore.node.process = base.node.name
         let host = base.advertisedHost ?? base.listenHost
-        let siblings = (0..<count).map { Address(host: host, port: base.port + UInt16($0)) }
+        let siblings = (0..<count).map { GrepvineAddress(host: host, port: base.port + UInt16($0)) }
         perCore.node.seeds += siblings.filter { !base.node.seeds.contains($0) }
         perCore.node.limits.maxMemory = base.node.limits.maxMemory.map { $0 / count }
         perCore.node.limits.maxClientMemory = max(
@@ -67,7 +70,7 @@ enum PerCoreNodes {
     }
 
     /// Runs all servers until shutdown is requested or one of them exits, which stops the others.
-    static func run(_ servers: [Server]) throws(CommandError) {
+    static func run(_ servers: [GrepvineServer]) throws(CommandError) {
         let others = servers.dropFirst().map { server in
             WorkerThread(server.configuration.node.name) {
                 server.loop()
@@ -81,7 +84,7 @@ enum PerCoreNodes {
     }
 
     /// Throws if one of the servers, which have all stopped, did so because of a failure.
-    static func throwFirstFailure(of servers: [Server]) throws(CommandError) {
+    static func throwFirstFailure(of servers: [GrepvineServer]) throws(CommandError) {
         for server in servers {
             guard let failure = server.failure else { continue }
             throw CommandError(failure, server.isFailureTemporary ? .temporaryFailure : .failure)
@@ -89,7 +92,7 @@ enum PerCoreNodes {
     }
 }
 
-extension ServerConfiguration {
+extension GrepvineServerConfiguration {
     /// Throws unless each listener has room for `count` consecutive ports, which `flag` asks for.
     func checkPorts(count: Int, flag: String) throws(CommandError) {
         let ports = [("--port", port), ("--resp-port", respPort), ("--http-port", httpPort)]
@@ -108,7 +111,7 @@ extension ServerConfiguration {
 
     /// Returns the configuration of the process's node at `index`, with its own name and ports.
     /// `config show --server` reports `origin` as their source.
-    func sibling(_ index: Int, named name: String, origin: String) -> ServerConfiguration {
+    func sibling(_ index: Int, named name: String, origin: String) -> GrepvineServerConfiguration {
         var sibling = self
         sibling.port += UInt16(index)
         sibling.respPort = respPort.map { $0 + UInt16(index) }

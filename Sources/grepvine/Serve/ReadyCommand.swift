@@ -16,7 +16,7 @@ extension Command {
         ]
     ) { invocation in
         let probes = try PerCoreNodes.configurations(
-            ServerConfiguration(invocation.values), count: invocation.values[.cores]
+            GrepvineServerConfiguration(invocation.values), count: invocation.values[.cores]
         ).map(ReadinessProbe.init)
         let deadline = SystemClock.instant() + invocation.values[.readyWait]
         while true {
@@ -35,19 +35,19 @@ extension Command {
 /// A request for `/readyz` to a node on this machine.
 private struct ReadinessProbe {
     private static let timeout = Duration.seconds(3)
-    private let address: Address
+    private let address: GrepvineAddress
     private let tls: TLSContext?
     /// The host for which the node's certificate is valid.
     private let certifiedHost: String
 
-    init(_ node: ServerConfiguration) throws {
+    init(_ node: GrepvineServerConfiguration) throws {
         guard let port = node.httpPort else {
             throw CommandError("`ready` needs the HTTP port, which --http-port 0 disables")
         }
         let host = ["0.0.0.0": "127.0.0.1", "::": "::1"][node.listenHost] ?? node.listenHost
-        address = Address(host: host, port: port)
+        address = GrepvineAddress(host: host, port: port)
         certifiedHost = node.advertisedHost ?? host
-        tls = try node.tls.map { try TLSContext(TLSConfiguration(caFile: $0.caFile)) }
+        tls = try node.tls.map { try TLSContext(GrepvineTLSConfiguration(caFile: $0.caFile)) }
     }
 
     /// Throws the reason unless the node is ready.

@@ -46,7 +46,7 @@ extension Command {
     }
 }
 
-extension ServerConfiguration {
+extension GrepvineServerConfiguration {
     /// Builds and validates the configuration of `serve` from its settings.
     init(_ values: ResolvedSettings) throws(CommandError) {
         self.init(common: values)
@@ -79,9 +79,9 @@ extension ServerConfiguration {
 
     /// Returns the files of `--tls-dir`, overridden by those that are given one by one.
     private static func certificateFiles(_ values: ResolvedSettings) throws(CommandError)
-        -> TLSConfiguration?
+        -> GrepvineTLSConfiguration?
     {
-        let directory = values[.tlsDir].map(TLSConfiguration.node(directory:))
+        let directory = values[.tlsDir].map(GrepvineTLSConfiguration.node(directory:))
         let ca = values[.tlsCA] ?? directory?.caFile
         let certificate = values[.tlsCert] ?? directory?.certificateFile
         let key = values[.tlsKey] ?? directory?.keyFile
@@ -90,7 +90,7 @@ extension ServerConfiguration {
             throw CommandError(
                 "a node needs all of --tls-ca, --tls-cert and --tls-key, or --tls-dir")
         }
-        return TLSConfiguration(caFile: ca, certificateFile: certificate, keyFile: key)
+        return GrepvineTLSConfiguration(caFile: ca, certificateFile: certificate, keyFile: key)
     }
 
     /// Validates the constraints that involve more than one setting.

@@ -6,14 +6,14 @@ import GrepvineTransport
 /// no file, so `config check` only creates one (docs/design/membership.md).
 struct ServePlan {
     /// The configuration of the process.
-    let base: ServerConfiguration
+    let base: GrepvineServerConfiguration
     /// The configuration of each core's node.
-    let nodes: [ServerConfiguration]
+    let nodes: [GrepvineServerConfiguration]
     /// The nodes' span sink, not yet started; nil without a trace endpoint.
     let spanExporter: SpanExporter?
 
     init(_ values: ResolvedSettings, _ console: Console) throws {
-        var base = try ServerConfiguration(values)
+        var base = try GrepvineServerConfiguration(values)
         try base.useGossipKeys(values, console)
         spanExporter = try SpanExporter.configured(values, console, name: base.node.name)
         base.spanSink = spanExporter
@@ -35,12 +35,12 @@ struct ServePlan {
 
     /// Binds the ports and loads the data directory. The settings have been checked, so an error
     /// comes from the environment, such as a port that is in use.
-    func servers(_ values: ResolvedSettings) throws(CommandError) -> [Server] {
+    func servers(_ values: ResolvedSettings) throws(CommandError) -> [GrepvineServer] {
         let parent = nodes.count > 1 ? base.dataDirectory : nil
         do {
             if let parent { try PerCoreDataDirectory.create(parent) }
             let servers = try nodes.map {
-                try Server($0, log: LogWriter(values, name: $0.node.name))
+                try GrepvineServer($0, log: LogWriter(values, name: $0.node.name))
             }
             if let parent { try PerCoreDataDirectory.recordCoreCount(parent, cores: nodes.count) }
             return servers

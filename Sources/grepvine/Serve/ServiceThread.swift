@@ -12,7 +12,7 @@ final class ServiceThread: @unchecked Sendable {
     /// Input from other threads. It holds each kind of event at most once.
     private struct Inbox {
         var events: [ServiceState.Event] = []
-        var servers: [Server] = []
+        var servers: [GrepvineServer] = []
         /// The replies to the current probe, by node.
         var reports: [EventLoopReport?] = []
         var isFinished = false
@@ -32,7 +32,7 @@ final class ServiceThread: @unchecked Sendable {
 
     /// Handles signals and notifies the service manager while `load` creates the nodes and while
     /// they run.
-    static func supervise(on console: Console, load: () throws -> [Server]) throws {
+    static func supervise(on console: Console, load: () throws -> [GrepvineServer]) throws {
         let service = try ServiceThread(console)
         // Process 1 of a container ignores signals that it has no handler for, so the handlers
         // must be in place during a long recovery too.
@@ -94,7 +94,7 @@ final class ServiceThread: @unchecked Sendable {
         }
     }
 
-    private func probe(_ servers: [Server], reloading: Bool) {
+    private func probe(_ servers: [GrepvineServer], reloading: Bool) {
         lock.withLock { inbox.reports = servers.map { _ in nil } }
         for (index, server) in servers.enumerated() {
             server.probe(reloading: reloading) { report in

@@ -3,15 +3,15 @@ package import GrepvineReplication
 package import GrepvineServer
 package import GrepvineTools
 
-/// Binds a setting to a property of `ServerConfiguration`. The property's initial value is also the
+/// Binds a setting to a property of `GrepvineServerConfiguration`. The property's initial value is also the
 /// setting's default, so each default is defined once.
 struct SettingBinding: Sendable {
-    typealias Path<Value> = any WritableKeyPath<ServerConfiguration, Value> & Sendable
+    typealias Path<Value> = any WritableKeyPath<GrepvineServerConfiguration, Value> & Sendable
 
     /// Formats the property's value as setting text; nil if it is unset.
-    let text: @Sendable (ServerConfiguration) -> String?
+    let text: @Sendable (GrepvineServerConfiguration) -> String?
     /// Assigns the value of a setting to the property.
-    let set: @Sendable (inout ServerConfiguration, SettingInput) -> Void
+    let set: @Sendable (inout GrepvineServerConfiguration, SettingInput) -> Void
 
     init<Value: SettingValue>(_ path: Path<Value>, _ kind: SettingKind) {
         text = { $0[keyPath: path].text(as: kind) }
@@ -28,19 +28,20 @@ extension Setting {
         _ help: String
     ) {
         let binding = SettingBinding(path, kind)
-        let initialValue = binding.text(ServerConfiguration()).map(DefaultValue.text) ?? .none
+        let initialValue =
+            binding.text(GrepvineServerConfiguration()).map(DefaultValue.text) ?? .none
         self.init(
             key: key, kind, default: defaultValue ?? initialValue, section, for: commands,
             binding: binding, help)
     }
 }
 
-extension Eviction: SettingValue {}
+extension NodeEviction: SettingValue {}
 extension NodeValueCompression: SettingValue {}
-extension FsyncPolicy: SettingValue {}
+extension NodeSyncPolicy: SettingValue {}
 extension NodeConfiguration.Compression: SettingValue {}
 extension NodeConfiguration.RESPMode: SettingValue {}
-extension GossipEncryption: SettingValue {}
+extension NodeGossipEncryption: SettingValue {}
 extension NodeRebalanceSettings.RemovalQuorum: SettingValue {}
 
 extension NodeRebalanceSettings.RemovalDelay: SettingValue {

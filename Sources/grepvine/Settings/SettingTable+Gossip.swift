@@ -92,7 +92,7 @@ extension Setting {
     ) -> Setting {
         let binding = SettingBinding(path, kind)
         func text(_ preset: GossipConfiguration) -> String {
-            var configuration = ServerConfiguration()
+            var configuration = GrepvineServerConfiguration()
             configuration.node.gossip = preset
             return binding.text(configuration) ?? ""
         }

@@ -70,18 +70,20 @@ extension Setting {
                 + "this node has a different name; ignored once it has joined."),
         replicas,
         Setting(
-            key: "read.consistency", .choice(of: Consistency.self), to: \.node.readConsistency,
+            key: "read.consistency", .choice(of: GrepvineConsistency.self),
+            to: \.node.readConsistency,
             .cluster,
             for: nodes,
             "Default consistency level of reads: how many replicas must reply."),
         Setting(
-            key: "write.consistency", .choice(of: Consistency.self), to: \.node.writeConsistency,
+            key: "write.consistency", .choice(of: GrepvineConsistency.self),
+            to: \.node.writeConsistency,
             .cluster,
             for: nodes,
             "Default consistency level of writes: how many replicas must acknowledge."),
         gossipPreset, gossipEncryption, gossipKey, gossipKeyFile, data,
         Setting(
-            key: "fsync", .choice(of: FsyncPolicy.self), to: \.fsync, .storage,
+            key: "fsync", .choice(of: NodeSyncPolicy.self), to: \.fsync, .storage,
             for: serveCommands,
             "When writes are flushed to disk: before the reply (always), within 10 ms (batch), or "
                 + "when the operating system decides (off)."),
@@ -102,17 +104,17 @@ extension Setting {
             "Memory limit for each of the two tables of keys that clients cache; a full table "
                 + "invalidates its oldest keys."),
         Setting(
-            key: "journal.memory", .bytes(ServerConfiguration.journalMemoryRange),
+            key: "journal.memory", .bytes(GrepvineServerConfiguration.journalMemoryRange),
             to: \.node.limits.maxJournalMemory, .limits, for: nodes,
             "Memory limit for the journal of changed keys, from which the change feed reads; a "
                 + "full journal drops its oldest entries. From 64k to 4g."),
         Setting(
-            key: "journal.retention", .duration(ServerConfiguration.journalRetentionRange),
+            key: "journal.retention", .duration(GrepvineServerConfiguration.journalRetentionRange),
             to: \.node.timeouts.journalRetention, .limits, for: nodes,
             "Time for which the journal of changed keys stays active after its last reader, so "
                 + "that the reader can resume from its cursor."),
         Setting(
-            key: "script.time_limit", .duration(ServerConfiguration.scriptTimeRange),
+            key: "script.time_limit", .duration(GrepvineServerConfiguration.scriptTimeRange),
             to: \.node.timeouts.script, .limits, for: nodes,
             "CPU time after which a Lua script or a MULTI block fails with nothing written. Its "
                 + "keys stay locked during that time, and all others are served."),
@@ -122,7 +124,7 @@ extension Setting {
             "Maximum bytes that one grep query may scan on this node; beyond it the result is "
                 + "marked incomplete. Default: no limit."),
         Setting(
-            key: "grep.max_concurrent", .integer(ServerConfiguration.grepsRange),
+            key: "grep.max_concurrent", .integer(GrepvineServerConfiguration.grepsRange),
             to: \.node.limits.maxConcurrentGreps,
             .limits,
             for: nodes,
@@ -149,12 +151,12 @@ extension Setting {
             key: "ingest.rate", .integer(0...1_000_000), to: \.node.ingest.rate, .limits,
             for: nodes, "Maximum ingest requests per second on this node; 0 is no limit."),
         Setting(
-            key: "max.connections", .integer(ServerConfiguration.connectionsRange),
+            key: "max.connections", .integer(GrepvineServerConfiguration.connectionsRange),
             to: \.maxConnections, .limits,
             for: nodes,
             "Maximum number of client connections, over all ports."),
         Setting(
-            key: "client.timeout", .duration(ServerConfiguration.clientTimeoutRange),
+            key: "client.timeout", .duration(GrepvineServerConfiguration.clientTimeoutRange),
             to: \.clientTimeout, .limits, for: nodes,
             "Time that a client may take to finish sending a request or to read its replies "
                 + "before it is disconnected."),
@@ -197,7 +199,8 @@ extension Setting {
         "Addresses of nodes to contact to join the cluster. Without seeds, the node forms a "
             + "single-node cluster at once.")
     static let expect = Setting(
-        key: "expect", .integer(ServerConfiguration.expectedNodesRange), to: \.node.expectedNodes,
+        key: "expect", .integer(GrepvineServerConfiguration.expectedNodesRange),
+        to: \.node.expectedNodes,
         .cluster, for: serveCommands,
         "Form a new cluster once this many nodes see one another. Without it a node with "
             + "seeds only joins.")
@@ -209,8 +212,9 @@ extension Setting {
         for: nodes,
         "Default timings for gossip and failure detection: local (one machine), lan (one "
             + "site) or wan (several sites).")
-    static let gossipEncryption = Flag<GossipEncryption?>(
-        key: "gossip.encryption", .choice(of: GossipEncryption.self), .cluster, for: serveCommands,
+    static let gossipEncryption = Flag<NodeGossipEncryption?>(
+        key: "gossip.encryption", .choice(of: NodeGossipEncryption.self), .cluster,
+        for: serveCommands,
         "Encryption of gossip packets. off: plaintext only. accept: sends plaintext, accepts "
             + "both. prefer: sends encrypted, accepts both. require: encrypted only. Default: "
             + "require with a key, off without.")
@@ -229,24 +233,26 @@ extension Setting {
         "Directory in which the node persists its data and identity across restarts. Default: "
             + "data is kept in memory only.")
     static let grepThreads = Setting(
-        key: "grep.threads", .integer(ServerConfiguration.grepThreadsRange), to: \.grepThreads,
+        key: "grep.threads", .integer(GrepvineServerConfiguration.grepThreadsRange),
+        to: \.grepThreads,
         .limits, for: nodes,
         "Threads that one grep query may use on each node. Default: the node's share of the "
             + "CPUs, or one less than its share of a container's CPU limit, but at most 8."
             + " Limits are read at startup.")
     static let maxMemory = Setting(
-        key: "max.memory", .bytes(ServerConfiguration.memoryRange), to: \.node.limits.maxMemory,
+        key: "max.memory", .bytes(GrepvineServerConfiguration.memoryRange),
+        to: \.node.limits.maxMemory,
         .limits, for: nodes,
         "Memory limit for data and indexes, at least 16m; see --eviction. "
             + "In a container with a memory limit, the default is half of that limit.")
     static let clientMemory = Setting(
-        key: "client.memory", .bytes(ServerConfiguration.clientMemoryRange),
+        key: "client.memory", .bytes(GrepvineServerConfiguration.clientMemoryRange),
         to: \.node.limits.maxClientMemory, .limits, for: nodes,
         "Memory budget for the requests, replies and streams of all clients, in addition to "
             + "--max-memory. Default: a quarter of --max-memory, and at least 64m unless the"
             + " container is small. The minimum is 32m.")
     static let eviction = Setting(
-        key: "eviction", .choice(of: Eviction.self), to: \.node.limits.eviction, .limits,
+        key: "eviction", .choice(of: NodeEviction.self), to: \.node.limits.eviction, .limits,
         for: nodes,
         "Eviction policy at --max-memory, for the whole cluster. noeviction: with --data, "
             + "values are kept on disk only; without it, writes are rejected. s3fifo: keys "

@@ -45,7 +45,7 @@ struct TraceExportSettings: Sendable {
         guard url.hasPrefix("https:") else {
             throw CommandError("\(source): a certificate authority needs an https endpoint")
         }
-        do { _ = try TLSContext(TLSConfiguration(caFile: caFile)) } catch {
+        do { _ = try TLSContext(GrepvineTLSConfiguration(caFile: caFile)) } catch {
             throw CommandError("\(source): \(error)")
         }
     }

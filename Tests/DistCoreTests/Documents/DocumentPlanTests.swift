@@ -6,12 +6,12 @@ import Testing
 struct DocumentPlanTests {
     @Test("the request's lifetime beats that of an edited value, which beats the rule")
     func lifetimes() {
-        func decided(_ requested: Expiration?, isEdit: Bool) -> Expiration {
+        func decided(_ requested: GrepvineExpiration?, isEdit: Bool) -> GrepvineExpiration {
             DocumentPlan(
                 type: nil, expiration: requested, isEdit: isEdit, rule: (Duration.seconds(1), nil)
             ).expiration
         }
-        #expect(decided(Expiration.never, isEdit: true) == .never)
+        #expect(decided(GrepvineExpiration.never, isEdit: true) == .never)
         #expect(decided(nil, isEdit: true) == .keep)
         #expect(decided(nil, isEdit: false) == .after(.seconds(1)))
     }

@@ -40,6 +40,6 @@ struct ChunkPresenceCheckTests {
         results += [incomplete(prefix: "other", store), incomplete(prefix: "", store)]
         _ = store.merge(chunk, hash: hash)
         results.append(incomplete(prefix: "", store))
-        #expect(results == [[], [], [Partition(of: Key("jobs"))], []])
+        #expect(results == [[], [], [Partition(of: GrepvineKey("jobs"))], []])
     }
 }

@@ -46,7 +46,7 @@ struct FlushDatabaseTests {
         ])
     func laggingOwner(_ commands: String, _ inZero: Int, _ inOne: Int) {
         let cluster = ThreeNodeCluster()
-        for key: Key in ["a", "@db1/a"] { cluster.store(key, on: [1, 2]) }
+        for key: GrepvineKey in ["a", "@db1/a"] { cluster.store(key, on: [1, 2]) }
         #expect(!cluster.complete(commands).hasPrefix("-"))
         #expect(cluster.complete("SELECT 0;EXISTS a") == ":\(inZero)\r\n")
         #expect(cluster.complete("SELECT 1;EXISTS a") == ":\(inOne)\r\n")
@@ -65,7 +65,7 @@ struct FlushDatabaseTests {
     @Test("in a cache, FLUSHDB runs as FLUSHALL if no other database has keys", arguments: [0, 1])
     func cache(database: Int) {
         let cluster = ThreeNodeCluster { $0.limits.eviction = .s3fifo }
-        cluster.store(Key(DatabaseKeyPrefix.prefix(database) + [97]), on: [0, 1, 2])
+        cluster.store(GrepvineKey(DatabaseKeyPrefix.prefix(database) + [97]), on: [0, 1, 2])
         let (reply, frames) = cluster.call([["SELECT", "\(database)"], ["FLUSHDB"]])
         #expect(reply == "+OK\r\n+OK\r\n" && frames[.flush] == 4 && frames[.keys] == nil)
         #expect(Self.liveKeys(cluster) == [0, 0, 0])
@@ -128,7 +128,7 @@ struct FlushDatabaseTests {
     @Test("in cluster mode, a flush covers the slots of all masters", arguments: [false, true])
     func clusterMode(isInBlock: Bool) {
         let cluster = ThreeNodeCluster { $0.respMode = .cluster }
-        for key: Key in ["a", "@db1/a"] { cluster.store(key, on: [0, 1, 2]) }
+        for key: GrepvineKey in ["a", "@db1/a"] { cluster.store(key, on: [0, 1, 2]) }
         #expect(cluster.complete(isInBlock ? "MULTI;FLUSHDB;EXEC" : "FLUSHDB").hasSuffix("+OK\r\n"))
         #expect(Self.liveKeys(cluster) == [1, 1, 1])
     }
@@ -137,8 +137,8 @@ struct FlushDatabaseTests {
     func largePartition(owners: Int) {
         let cluster = ThreeNodeCluster(owners: owners)
         let count = LocalKeyPage.maxKeys + 500
-        for number in 0..<count { cluster.store(Key("{tag}\(number)"), on: [1, 2]) }
-        for number in 0..<100 { cluster.store(Key("other \(number)"), on: [1, 2]) }
+        for number in 0..<count { cluster.store(GrepvineKey("{tag}\(number)"), on: [1, 2]) }
+        for number in 0..<100 { cluster.store(GrepvineKey("other \(number)"), on: [1, 2]) }
         #expect(cluster.complete("MULTI;DBSIZE;EXEC") == "*1\r\n:\(count + 100)\r\n")
     }
 

@@ -16,7 +16,7 @@ struct GrepAllOwnersTests {
     /// - Parameter silentSteps: The number of 100 ms steps before the first frame is delivered.
     private func expectListed(lagging index: Int, silentSteps: Int) {
         let cluster = ThreeNodeCluster()
-        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 8)
+        let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 8)
         let record = Record(key: "k", version: version, value: [1]).encoded()
         for test in cluster.nodes where test !== cluster.nodes[index] {
             _ = test.node.withReplica { $0.merge(record, expected: nil, &$1) }
@@ -27,7 +27,7 @@ struct GrepAllOwnersTests {
         let id = RequestID(session: 1, number: 1)
         let coordinator = cluster.nodes[0]
         coordinator.node.handle(.request(.grep(query), id, deadline: nil), at: coordinator.now)
-        var (keys, summary): ([Key], GrepSummary?) = ([], nil)
+        var (keys, summary): ([GrepvineKey], GrepSummary?) = ([], nil)
         for step in 0..<100 where summary == nil {
             if step < silentSteps {
                 cluster.advance(.milliseconds(100))

@@ -80,7 +80,8 @@ struct GrepBudgetTests {
         for number in 0..<4000 {
             let words = (0..<200).map { "word\((number * 7 + $0 * 13) % 500)" }
             fixture.set(
-                Key("k\(number * 7919 % 4000)/x"), Array(words.joined(separator: "\n").utf8))
+                GrepvineKey("k\(number * 7919 % 4000)/x"), Array(words.joined(separator: "\n").utf8)
+            )
         }
         fixture.indexAll()
         let snapshot = fixture.snapshot(withIndex: true)
@@ -103,7 +104,7 @@ struct GrepBudgetTests {
         var query = GrepQuery("needle \\d+")
         let unpaged = try test.grep(query).hits
         query.maxReplyBytes = maxBytes
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         repeat {
             let page = try test.grep(query)
             #expect(page.summary.isComplete)
@@ -207,9 +208,9 @@ struct GrepBudgetTests {
         test.node.greps.streams[9] = stream
         test.node.effects = []
         test.change {
-            $0.greps.open(halves, after: nil, attempts: FailedSearchAttempts(), for: 9, &$0.context)
+            $0.greps.open(halves, after: nil, attempts: FailedSearchAttempts(), for: 9, $0.context)
         }
-        let failures = test.node.effects.compactMap { effect -> Failure? in
+        let failures = test.node.effects.compactMap { effect -> GrepvineFailure? in
             guard case .reply(.failure(let failure), _) = effect else { return nil }
             return failure
         }
@@ -233,7 +234,7 @@ struct GrepBudgetTests {
                     owner: NodeID(high: 1, low: UInt64(number)), partitions: half,
                     search: UInt64(number), requestedAt: .start, deadline: .distantFuture))
         }
-        let hit = DocumentHit(key: "k", version: .zero, matchingLines: 1)
+        let hit = GrepHit(key: "k", version: .zero, matchingLines: 1)
         stream.receive(GrepBatchMessage(number: 0, .complete, hits: [hit]), from: 0, now: .start)
         #expect(stream.take() == [], "the other owner may return an earlier key")
         stream.stop()
@@ -262,9 +263,9 @@ struct GrepBudgetTests {
         test.node.effects = []
         let skipped = SkippedPartitions(unavailable: halves[0], stale: halves[1])
         test.change {
-            $0.greps.onGrepBatch(
+            $0.greps.handleGrepBatch(
                 GrepBatchMessage(number: 0, .complete, skipped: skipped), of: 5, epoch: 1,
-                &$0.context, $0.replica)
+                $0.context, $0.replica)
         }
         // Both halves were retried on this node, which is at its search limit.
         #expect(test.metrics.grep.searchesRejected == 2)

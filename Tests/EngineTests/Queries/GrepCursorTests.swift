@@ -16,12 +16,12 @@ struct GrepCursorTests {
     }()
 
     static let cursor = GrepCursor(
-        GrepPosition(key: Key([0x61, 0xff, 0]), line: 7, matchingLines: 3), notBefore: nil)
+        GrepPosition(key: GrepvineKey([0x61, 0xff, 0]), line: 7, matchingLines: 3), notBefore: nil)
 
     private static func failure(
         _ text: String, for query: GrepQuery = query, cluster: NodeID = cluster
-    ) -> Failure? {
-        do throws(Failure) {
+    ) -> GrepvineFailure? {
+        do throws(GrepvineFailure) {
             _ = try GrepCursor(text, for: query, cluster: cluster)
             return nil
         } catch {
@@ -32,15 +32,19 @@ struct GrepCursorTests {
     @Test("a cursor round-trips even if the page limit or minimum versions change")
     func roundTrip() throws {
         let longest = GrepCursor(
-            GrepPosition(key: Key([UInt8](repeating: 9, count: Key.maxLength)), line: 1 << 48),
-            notBefore: WallTime(milliseconds: 1_700_000_000_000))
+            GrepPosition(
+                key: GrepvineKey([UInt8](repeating: 9, count: GrepvineKey.maxLength)), line: 1 << 48
+            ),
+            notBefore: GrepvineTime(milliseconds: 1_700_000_000_000))
         for cursor in [Self.cursor, longest, GrepCursor(GrepPosition(key: "k"), notBefore: nil)] {
             let text = cursor.encoded(for: Self.query, cluster: Self.cluster)
             #expect(text.utf8.count <= GrepQuery.maxCursorLength)
             var query = Self.query
             query.limit = 3
             query.cursor = text
-            query.atLeast = [.init("k", Version(clock: HybridTimestamp(rawValue: 9), origin: 1))]
+            query.atLeast = [
+                .init("k", GrepvineVersion(clock: HybridTimestamp(rawValue: 9), origin: 1))
+            ]
             #expect(try GrepCursor(text, for: query, cluster: Self.cluster) == cursor)
         }
     }
@@ -85,7 +89,7 @@ struct GrepCursorTests {
             { $0.filter.globs = [] },
             { $0.filter.contentType = .json }, { $0.filter.jsonPath = "$.a" },
             { $0.limitPerDocument = 1 }, { $0.binary = .skip },
-            { $0.filter.notBefore = WallTime(milliseconds: 5) },
+            { $0.filter.notBefore = GrepvineTime(milliseconds: 5) },
         ] as [@Sendable (inout GrepQuery) -> Void])
     func otherQuery(_ change: @Sendable (inout GrepQuery) -> Void) {
         let text = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)

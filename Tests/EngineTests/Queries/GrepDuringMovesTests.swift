@@ -75,8 +75,8 @@ struct GrepDuringMovesTests {
     }
 
     /// Runs the grep to its end. No time passes, so it cannot rely on a timer.
-    private func finish(on cluster: ThreeNodeCluster) -> ([Key], GrepSummary?) {
-        var (keys, summary): ([Key], GrepSummary?) = ([], nil)
+    private func finish(on cluster: ThreeNodeCluster) -> ([GrepvineKey], GrepSummary?) {
+        var (keys, summary): ([GrepvineKey], GrepSummary?) = ([], nil)
         for _ in 0..<20 where summary == nil {
             _ = cluster.exchange()
             for test in cluster.nodes {

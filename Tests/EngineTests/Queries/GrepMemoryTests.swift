@@ -47,7 +47,7 @@ struct GrepMemoryTests {
         #expect(heldBytes < 100_000)
         test.node.context.budget.release(other)
         test.change { $0.grantMemory() }
-        let keys: [Key] = run().flatMap(\.hits).map(\.key)
+        let keys: [GrepvineKey] = run().flatMap(\.hits).map(\.key)
         #expect(keys == ["a", "b", "c"])
         #expect(heldBytes == 0)
     }
@@ -63,7 +63,7 @@ struct GrepMemoryTests {
         #expect(heldBytes < 100_000)
         for holder in [other, waiter] { test.node.context.budget.release(holder) }
         let batches = [first] + run(.grepNext(stream: first.stream))
-        let keys: [Key] = batches.flatMap(\.hits).map(\.key)
+        let keys: [GrepvineKey] = batches.flatMap(\.hits).map(\.key)
         #expect(keys == ["a", "b", "c"])
         #expect(batches.last?.summary?.isComplete == true)
     }

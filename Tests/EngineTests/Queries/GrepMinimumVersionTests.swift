@@ -45,8 +45,8 @@ struct MinimumVersionCase: Sendable, CustomTestStringConvertible {
                 held: .nothing, timestamp: 0, seen: -50, stable: -50, isBehind: false),
         ]
 
-    static func version(_ seconds: Int64) -> Version {
-        Version(clock: HybridTimestamp(TestNode.start + .seconds(seconds)), origin: 5)
+    static func version(_ seconds: Int64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(TestNode.start + .seconds(seconds)), origin: 5)
     }
 
     var record: Record? {
@@ -75,7 +75,7 @@ struct GrepMinimumVersionTests {
             test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) } == .accepted)
     }
 
-    private static func value(_ key: Key, _ seconds: Int64) -> Record {
+    private static func value(_ key: GrepvineKey, _ seconds: Int64) -> Record {
         Record(key: key, version: MinimumVersionCase.version(seconds), value: Array("needle".utf8))
     }
 
@@ -114,9 +114,9 @@ struct GrepMinimumVersionTests {
     private static func run(
         _ test: TestNode, _ query: GrepQuery, deadline: Duration? = nil,
         meanwhile: (Duration) -> Void = { _ in }
-    ) throws -> (keys: [Key], summary: GrepSummary, time: Duration) {
+    ) throws -> (keys: [GrepvineKey], summary: GrepSummary, time: Duration) {
         let id = RequestID(session: 77, number: 1)
-        var keys: [Key] = []
+        var keys: [GrepvineKey] = []
         var time = Duration.zero
         test.node.handle(.request(.grep(query), id, deadline: deadline), at: test.now)
         while time < .seconds(20) {
@@ -136,7 +136,7 @@ struct GrepMinimumVersionTests {
             test.advance(.milliseconds(10))
             time += .milliseconds(10)
         }
-        throw Failure(.timedOut, "no answer")
+        throw GrepvineFailure(.timedOut, "no answer")
     }
 
     @Test("a grep completes immediately if the owner has the required version")
@@ -151,7 +151,7 @@ struct GrepMinimumVersionTests {
     @Test("a grep waits for the required version and returns all hits in order")
     func waits() throws {
         let test = TestNode()
-        for key in ["a", "k", "z"] as [Key] { Self.merge(test, Self.value(key, -100)) }
+        for key in ["a", "k", "z"] as [GrepvineKey] { Self.merge(test, Self.value(key, -100)) }
         let seen = [GrepQuery.KeyVersion("k", MinimumVersionCase.version(-50))]
         var searches = 0
         let result = try Self.run(test, Self.query(seen)) { time in
@@ -168,7 +168,7 @@ struct GrepMinimumVersionTests {
     @Test("a partition that stays behind is reported as stale and the others are searched")
     func stale() throws {
         let test = TestNode()
-        for key in ["a", "k", "z"] as [Key] { Self.merge(test, Self.value(key, -100)) }
+        for key in ["a", "k", "z"] as [GrepvineKey] { Self.merge(test, Self.value(key, -100)) }
         let long = [UInt8](repeating: 46, count: 9_000)
         Self.merge(test, Record(key: "b", version: MinimumVersionCase.version(-100), value: long))
         let seen = [GrepQuery.KeyVersion("k", MinimumVersionCase.version(-50))]
@@ -208,14 +208,16 @@ struct GrepMinimumVersionTests {
 
     @Test("a required version is dropped only when all owners lack that key")
     func missingKeys() {
-        let seen = ["a", "b"].map { GrepQuery.KeyVersion(Key($0), MinimumVersionCase.version(-50)) }
+        let seen = ["a", "b"].map {
+            GrepQuery.KeyVersion(GrepvineKey($0), MinimumVersionCase.version(-50))
+        }
         let owners = (1...3).map { NodeID(high: 0, low: $0) }
         var stream = CoordinatedGrep(
             query: Self.query(seen), session: 1,
             deadline: GrepDeadline(timeout: .seconds(30), now: .start), batchDocuments: 512,
             now: .start)
         for (owner, keys) in zip(owners, [["a"], ["b"], ["a", "b", "c"]]) {
-            stream.recordKeys(missing: keys.map { Key($0) }, at: owner) { _ in owners }
+            stream.recordKeys(missing: keys.map { GrepvineKey($0) }, at: owner) { _ in owners }
         }
         #expect(stream.query.atLeast == seen)
         stream.recordKeys(missing: ["b"], at: owners[0]) { _ in owners }
@@ -225,10 +227,10 @@ struct GrepMinimumVersionTests {
     @Test("too many or too large minimum versions are rejected with the limit")
     func limits() {
         let test = TestNode()
-        func failure(_ count: Int, keyLength: Int) -> Failure? {
+        func failure(_ count: Int, keyLength: Int) -> GrepvineFailure? {
             let seen = (0..<count).map { number in
                 let zeroes = String(repeating: "0", count: keyLength - "\(number)".count)
-                return GrepQuery.KeyVersion(Key(zeroes + "\(number)"), .zero)
+                return GrepQuery.KeyVersion(GrepvineKey(zeroes + "\(number)"), .zero)
             }
             do {
                 _ = try test.grep(Self.query(seen))
@@ -248,7 +250,7 @@ struct GrepMinimumVersionTests {
     @Test("the RESP and HTTP front ends accept minimum versions")
     func frontends() throws {
         let test = TestNode()
-        for key in ["a=b", "k"] as [Key] { Self.merge(test, Self.value(key, -100)) }
+        for key in ["a=b", "k"] as [GrepvineKey] { Self.merge(test, Self.value(key, -100)) }
         let version = "\(MinimumVersionCase.version(-100))"
         let reply = try TestRedisClient(test).value(
             "GREP needle FILES ATLEAST a=b \(version) atleast k \(version)")
@@ -273,7 +275,7 @@ struct GrepMinimumVersionTests {
     func shared() throws {
         let test = TestNode()
         // Enough keys for more than one batch.
-        for number in 0..<1100 { Self.merge(test, Self.value(Key("k\(number)"), -100)) }
+        for number in 0..<1100 { Self.merge(test, Self.value(GrepvineKey("k\(number)"), -100)) }
         let id = RequestID(session: 3, number: 1)
         func open(_ seen: [GrepQuery.KeyVersion]) -> [SearchTask] {
             test.node.handle(.request(.grep(Self.query(seen)), id, deadline: nil), at: test.now)
@@ -292,7 +294,7 @@ struct GrepMinimumVersionTests {
         runs.submit(same, now: test.now.instant)
         runs.submit(after, now: test.now.instant)
         while runs.hasWork { reports += runs.advance(clock: { test.now.instant }) }
-        func version(_ task: SearchTask) -> Version? {
+        func version(_ task: SearchTask) -> GrepvineVersion? {
             reports.filter { $0.id == task.id }.flatMap(\.hits).first { $0.key == "k0" }?.version
         }
         #expect(version(before) == MinimumVersionCase.version(-100))

@@ -103,7 +103,7 @@ struct GrepPagesTests {
         }
         for _ in 0..<20 {
             let query = Self.query(&random)
-            let still = { (hits: [DocumentHit]) in
+            let still = { (hits: [GrepHit]) in
                 hits.filter { $0.key.bytes.starts(with: "still".utf8) }
             }
             let unpaged = still(try test.grep(query).hits)
@@ -161,9 +161,9 @@ struct GrepPagesTests {
     private func pages(
         of query: GrepQuery, _ test: TestNode, _ random: inout SeededGenerator,
         between: () -> Void
-    ) throws -> [DocumentHit] {
+    ) throws -> [GrepHit] {
         var query = query
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         for _ in 0..<3000 {
             query.limit = Int.random(in: 1..<6, using: &random)
             let page = try test.grep(query)
@@ -182,8 +182,8 @@ struct GrepPagesTests {
     }
 
     /// Merges consecutive hits of the same document into one hit.
-    private func join(_ hits: [DocumentHit]) -> [DocumentHit] {
-        var documents: [DocumentHit] = []
+    private func join(_ hits: [GrepHit]) -> [GrepHit] {
+        var documents: [GrepHit] = []
         for hit in hits {
             guard var last = documents.last, last.key == hit.key else {
                 documents.append(hit)
@@ -201,9 +201,10 @@ struct GrepPagesTests {
 
 extension TestNode {
     /// Runs a grep to completion and returns its hits and summary.
-    func grep(_ query: GrepQuery) throws(Failure) -> (hits: [DocumentHit], summary: GrepSummary) {
+    func grep(_ query: GrepQuery) throws(GrepvineFailure) -> (hits: [GrepHit], summary: GrepSummary)
+    {
         let id = RequestID(session: 77, number: 1)
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         var request = Request.grep(query)
         while true {
             node.handle(.request(request, id, deadline: nil), at: now)
@@ -222,7 +223,7 @@ extension TestNode {
                 if let summary = batch.summary { return (hits, summary) }
                 request = .grepNext(stream: batch.stream)
             case .failure(let failure): throw failure
-            default: throw Failure(.timedOut, "no answer")
+            default: throw GrepvineFailure(.timedOut, "no answer")
             }
         }
     }

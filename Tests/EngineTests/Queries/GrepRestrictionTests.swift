@@ -11,11 +11,11 @@ import Testing
 @Suite("Greps of restricted users")
 struct GrepRestrictionTests {
     private static let scope = KeyScope.matching("team/*", in: DatabaseSet(database: 0))
-    private static let own = (0..<6).map { Key("team/\($0)") }
-    private static let others: [Key] = ["a", "team", "teams/1", "z", "@db1/team/1"]
+    private static let own = (0..<6).map { GrepvineKey("team/\($0)") }
+    private static let others: [GrepvineKey] = ["a", "team", "teams/1", "z", "@db1/team/1"]
 
     /// Three nodes, of which the coordinator is an owner only if `owners` is 3.
-    private static func cluster(_ keys: [Key], owners: Int = 2) -> ThreeNodeCluster {
+    private static func cluster(_ keys: [GrepvineKey], owners: Int = 2) -> ThreeNodeCluster {
         let cluster = ThreeNodeCluster(owners: owners)
         for key in keys { cluster.store(key, on: Array([1, 2, 0].prefix(owners))) }
         guard let topology = cluster.nodes[0].topology else { return cluster }
@@ -30,12 +30,12 @@ struct GrepRestrictionTests {
 
     /// Runs a grep on the first node to its end.
     private static func run(_ query: GrepQuery, on cluster: ThreeNodeCluster) throws
-        -> (hits: [DocumentHit], summary: GrepSummary)
+        -> (hits: [GrepHit], summary: GrepSummary)
     {
         let id = RequestID(session: 1, number: 1)
         let coordinator = cluster.nodes[0]
         coordinator.node.handle(.request(.grep(query), id, deadline: nil), at: coordinator.now)
-        var (hits, summary): ([DocumentHit], GrepSummary?) = ([], nil)
+        var (hits, summary): ([GrepHit], GrepSummary?) = ([], nil)
         for _ in 0..<100 where summary == nil {
             if cluster.exchange().isEmpty { cluster.advance(.milliseconds(100)) }
             for test in cluster.nodes {
@@ -95,8 +95,8 @@ struct GrepRestrictionTests {
     @Test("a required version counts only for a key in scope", arguments: ["z", "team/1"])
     func requiredVersion(key: String) throws {
         var query = GrepQuery("v").restricted(to: Self.scope)
-        let later = Version(clock: HybridTimestamp(TestNode.start + .seconds(1)), origin: 8)
-        query.atLeast = [GrepQuery.KeyVersion(Key(key), later)]
+        let later = GrepvineVersion(clock: HybridTimestamp(TestNode.start + .seconds(1)), origin: 8)
+        query.atLeast = [GrepQuery.KeyVersion(GrepvineKey(key), later)]
         let (_, summary) = try Self.run(query, on: Self.cluster(Self.own + Self.others))
         #expect(summary.reasons == (key == "z" ? [] : [.stale]))
     }
@@ -123,7 +123,7 @@ struct GrepRestrictionTests {
     @Test("a grep above a user's limit is refused until one of that user's greps ends")
     func concurrency() {
         let test = Self.cluster(Self.own).nodes[0]
-        func failure(_ user: String, session: UInt64) -> Failure.Code? {
+        func failure(_ user: String, session: UInt64) -> GrepvineFailure.Code? {
             let query = GrepQuery("v").restricted(to: nil, user: user, maxConcurrent: 2)
             let id = RequestID(session: session, number: 1)
             test.node.effects = []

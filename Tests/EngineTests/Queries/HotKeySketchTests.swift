@@ -16,7 +16,7 @@ struct HotKeySketchTests {
         var sketch = HotKeySketch(seed: 1, now: .start)
         for number in 0..<requests {
             let name: String = number.isMultiple(of: 100) ? "hot" : "\(number)"
-            sketch.record(Key(name))
+            sketch.record(GrepvineKey(name))
         }
         let first = try #require(Self.top(sketch).hot.first)
         #expect(first.key == "hot")
@@ -26,7 +26,7 @@ struct HotKeySketchTests {
     @Test("a long key keeps its name and its rate, and is forgotten after a minute")
     func longKey() throws {
         var sketch = HotKeySketch(seed: 1, now: .start)
-        let key = Key([UInt8](repeating: 97, count: 60_000))
+        let key = GrepvineKey([UInt8](repeating: 97, count: 60_000))
         for _ in 0..<1000 { sketch.record(key) }
         sketch.tick(at: Instant.start + .seconds(50))
         let first = try #require(Self.top(sketch).hot.first)

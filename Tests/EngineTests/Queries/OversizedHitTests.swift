@@ -4,14 +4,14 @@ import Testing
 @Suite("Grep hits that exceed a frame")
 struct OversizedHitTests {
     /// Returns a hit with `count` lines of `length` bytes, of which the middle one matches.
-    private static func hit(lines count: Int, length: Int) -> DocumentHit {
+    private static func hit(lines count: Int, length: Int) -> GrepHit {
         let text = [UInt8](repeating: 120, count: length)
         let lines = (0..<count).map { index in
-            DocumentHit.Line(
+            GrepHit.Line(
                 number: index + 1, offset: index * length, text: text, isMatch: index == count / 2,
                 matches: index == count / 2 ? [0..<6] : [])
         }
-        return DocumentHit(key: "jobs", version: .zero, matchingLines: 1, matches: 1, lines: lines)
+        return GrepHit(key: "jobs", version: .zero, matchingLines: 1, matches: 1, lines: lines)
     }
 
     @Test(

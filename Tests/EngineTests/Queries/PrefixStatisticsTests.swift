@@ -30,12 +30,12 @@ struct PrefixStatisticsTests {
             step()
             guard let response = takeResponse(of: test) else { continue }
             guard case .statistics(let statistics) = response else {
-                throw Failure(.badRequest, "\(response)")
+                throw GrepvineFailure(.badRequest, "\(response)")
             }
             #expect(test.node.pendingWork.keyspaceQueries == 0)
             return statistics
         }
-        throw Failure(.timedOut, "no statistics")
+        throw GrepvineFailure(.timedOut, "no statistics")
     }
 
     private static func statistics(_ prefix: String, on test: TestNode) throws -> PrefixStatistics {
@@ -46,11 +46,11 @@ struct PrefixStatisticsTests {
     /// Stores keys of ten bytes with values of two. Those with `{x}` are all in one partition,
     /// which takes several steps.
     private static func fill(_ test: TestNode, count: Int) {
-        let version = Version(clock: HybridTimestamp(test.now.wall), origin: 5)
+        let version = GrepvineVersion(clock: HybridTimestamp(test.now.wall), origin: 5)
         for number in 0..<count {
             let key = (number.isMultiple(of: 2) ? "a{x}" : "a/y/") + "\(100_000 + number)"
-            let record = Record(key: Key(key), version: version, value: [1, 2]).encoded()
-            test.change { _ = $0.replica.merge(record, expected: nil, &$0.context) }
+            let record = Record(key: GrepvineKey(key), version: version, value: [1, 2]).encoded()
+            test.change { _ = $0.replica.merge(record, expected: nil, $0.context) }
         }
     }
 
@@ -213,8 +213,8 @@ struct PrefixStatisticsTests {
     @Test("top adds the requests of all nodes, and sizes each key once", arguments: [true, false])
     func clusterTop(includesSizes: Bool) throws {
         let cluster = try Self.cluster(keys: 10)
-        for test in cluster.nodes { test.node.context.hotKeys.record(Key("z")) }
-        for _ in 0..<2 { cluster.nodes[1].node.context.hotKeys.record(Key("y")) }
+        for test in cluster.nodes { test.node.context.hotKeys.record(GrepvineKey("z")) }
+        for _ in 0..<2 { cluster.nodes[1].node.context.hotKeys.record(GrepvineKey("y")) }
         let query = StatisticsQuery(prefix: [], limit: 5, includesSizes: includesSizes)
         let top = try Self.top(query, on: cluster.nodes[0]) { _ = cluster.exchange() }
         #expect(top.isComplete)

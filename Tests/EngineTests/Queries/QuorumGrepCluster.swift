@@ -9,10 +9,10 @@ import GrepvineStorage
 /// other two as replicas.
 struct QuorumGrepCluster {
     struct Result {
-        var hits: [DocumentHit] = []
+        var hits: [GrepHit] = []
         var summary: GrepSummary?
 
-        var keys: [Key] { hits.map(\.key) }
+        var keys: [GrepvineKey] { hits.map(\.key) }
         var isComplete: Bool { summary?.isComplete ?? false }
         /// `key:number` for each line, and `value=count` for each group.
         var rows: [String] {
@@ -36,12 +36,15 @@ struct QuorumGrepCluster {
 
     var metrics: GrepMetrics { cluster.nodes[0].metrics.grep }
 
-    static func version(_ number: Int) -> Version {
-        Version(clock: HybridTimestamp(TestNode.start + .milliseconds(number - 100)), origin: 8)
+    static func version(_ number: Int) -> GrepvineVersion {
+        GrepvineVersion(
+            clock: HybridTimestamp(TestNode.start + .milliseconds(number - 100)), origin: 8)
     }
 
     /// Stores a value, or a tombstone for nil, on the given nodes.
-    func store(_ key: Key, _ text: String?, _ number: Int, expiry: WallTime? = nil, on: [Int]) {
+    func store(
+        _ key: GrepvineKey, _ text: String?, _ number: Int, expiry: GrepvineTime? = nil, on: [Int]
+    ) {
         let version = Self.version(number)
         let record = text.map {
             Record(key: key, version: version, expiry: expiry, value: Array($0.utf8))

@@ -27,7 +27,7 @@ struct QuorumGrepTests {
         let xzInBase64 = "/Td6WFoAAATm1rRGAgAhARYAAAB0L+Wj"
         for number in 100..<400 {
             let text = number % 140 == 0 ? "needle" : xzInBase64
-            test.store(Key("k\(number)"), text, 1, on: [0, 1, 2])
+            test.store(GrepvineKey("k\(number)"), text, 1, on: [0, 1, 2])
         }
         test.store("k101", "hay", 2, on: [0, 2])
         test.store("k102", xzInBase64, 2, on: [0, 2])
@@ -66,7 +66,7 @@ struct QuorumGrepTests {
                 if isFlush {
                     _ = replica.flush(upTo: version.clock, 1, for: context.id, context)
                 } else {
-                    Key("k").bytes.withUnsafeBytes {
+                    GrepvineKey("k").bytes.withUnsafeBytes {
                         let hash = replica.store.hash(of: $0, partition: Partition(of: "k"))
                         replica.evict($0, hash, upTo: version)
                     }
@@ -91,8 +91,8 @@ struct QuorumGrepTests {
         [false, true])
     func outputs(_ output: GrepQuery.Output, isInverted: Bool) {
         for (key, old, new) in [("a", "needle", "hay"), ("b", "hay", "needle")] {
-            test.store(Key(key), old, 1, on: [0, 1, 2])
-            test.store(Key(key), new, 2, on: [0, 2])
+            test.store(GrepvineKey(key), old, 1, on: [0, 1, 2])
+            test.store(GrepvineKey(key), new, 2, on: [0, 2])
         }
         let result = test.grep { ($0.output, $0.options.inverted) = (output, isInverted) }
         #expect(result.keys == (isInverted == (output == .keysWithoutMatch) ? ["b"] : ["a"]))
@@ -100,7 +100,7 @@ struct QuorumGrepTests {
 
     @Test("withdrawn hits do not count towards the limit of a page, and are confirmed in batches")
     func pages() {
-        let keys = (100..<200).map { Key("k\($0)") }
+        let keys = (100..<200).map { GrepvineKey("k\($0)") }
         for key in keys { test.store(key, "needle", 1, on: [0, 1]) }
         for key in keys.prefix(95) { test.store(key, nil, 2, on: [0, 2]) }
         let first = test.grep { $0.limit = 3 }
@@ -140,7 +140,7 @@ struct QuorumGrepTests {
 
     @Test("a grep searches only its partitions and its user's keys")
     func restrictions() {
-        for key in ["a1", "a2", "b1"] as [Key] { test.store(key, "needle", 1, on: [0, 1]) }
+        for key in ["a1", "a2", "b1"] as [GrepvineKey] { test.store(key, "needle", 1, on: [0, 1]) }
         let scope = KeyScope([.init(pattern: KeyPattern(Array("a*".utf8)), databases: .all)])
         let result = test.grep {
             $0.partitions = PartitionSet([Partition(of: "a1"), Partition(of: "b1")])

@@ -10,19 +10,20 @@ struct RecordFieldTests {
     private static let levels = GrepQuery.Consistency.allCases
 
     /// Stores 120 records whose times are a permutation of the seconds 0 to 119, and three without.
-    private func load() -> [Key] {
+    private func load() -> [GrepvineKey] {
         let seconds = (0..<120).map { $0 * 37 % 120 }
         for (number, second) in seconds.enumerated() {
-            let time = WallTime(milliseconds: Int64(second) * 1000).rfc3339
+            let time = GrepvineTime(milliseconds: Int64(second) * 1000).rfc3339
             let member = number % 2 == 0 ? "\(second)" : "\"\(time)\""
-            test.store(Key("k\(number)"), #"{"m":"needle","t":\#(member)}"#, 1, on: [0, 1, 2])
+            test.store(
+                GrepvineKey("k\(number)"), #"{"m":"needle","t":\#(member)}"#, 1, on: [0, 1, 2])
         }
         for (number, text) in ["needle", #"{"m":"needle"}"#, #"{"m":"needle","t":"x"}"#, "hay"]
             .enumerated()
         {
-            test.store(Key("other\(number)"), text, 1, on: [0, 1, 2])
+            test.store(GrepvineKey("other\(number)"), text, 1, on: [0, 1, 2])
         }
-        return seconds.indices.sorted { seconds[$0] < seconds[$1] }.map { Key("k\($0)") }
+        return seconds.indices.sorted { seconds[$0] < seconds[$1] }.map { GrepvineKey("k\($0)") }
     }
 
     @Test(
@@ -51,8 +52,8 @@ struct RecordFieldTests {
         let ascending = load()
         func bound(_ query: inout GrepQuery) {
             (query.timeField, query.consistency) = ("$.t", level)
-            query.filter.notBefore = WallTime(milliseconds: 50_000)
-            query.filter.before = WallTime(milliseconds: 65_000)
+            query.filter.notBefore = GrepvineTime(milliseconds: 50_000)
+            query.filter.before = GrepvineTime(milliseconds: 65_000)
         }
         #expect(test.grep(bound).keys == ascending[50..<65].sorted())
         let counted = test.grep {

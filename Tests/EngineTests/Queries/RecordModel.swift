@@ -47,7 +47,7 @@ final class RecordModel {
         base.consistency = level
     }
 
-    var now: WallTime { test.cluster.nodes[0].now.wall }
+    var now: GrepvineTime { test.cluster.nodes[0].now.wall }
     var statistics: StoreStatistics { test.cluster.nodes[1].node.store.statistics }
 
     static func key(_ number: Int) -> String {
@@ -62,7 +62,7 @@ final class RecordModel {
     ) {
         let number = Int(now.milliseconds - TestNode.start.milliseconds) + 100 - age * 1000
         let text = encode(lines.map(\.text).joined(separator: "\n"))
-        test.store(Key(key), lines.isEmpty ? nil : text, number, on: nodes)
+        test.store(GrepvineKey(key), lines.isEmpty ? nil : text, number, on: nodes)
         documents[key] = Document(lines: lines, clock: QuorumGrepCluster.version(number).clock)
     }
 
@@ -197,7 +197,7 @@ final class RecordModel {
             return isJSON || lines.isEmpty ? lines.map { $0.element.status } : [nil]
         case .interval(let length)?:
             let time = document.clock.wall.milliseconds
-            let start = WallTime(milliseconds: time - time % length.wholeMilliseconds)
+            let start = GrepvineTime(milliseconds: time - time % length.wholeMilliseconds)
             return Array(repeating: start.rfc3339, count: count)
         }
     }

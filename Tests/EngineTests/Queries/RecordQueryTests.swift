@@ -167,7 +167,8 @@ struct RecordQueryTests {
         for (isCount, lastStep) in [(true, 1), (true, 2), (false, 2)] {
             let test = RecordModel(level, owners: level == .one ? 2 : 3).test
             for (number, value) in values.enumerated() {
-                test.store(Key("k\(number)"), "{\"needle\":\"\(value)\"}", -number, on: [0, 1, 2])
+                test.store(
+                    GrepvineKey("k\(number)"), "{\"needle\":\"\(value)\"}", -number, on: [0, 1, 2])
             }
             var query = GrepQuery("needle")
             query.consistency = level

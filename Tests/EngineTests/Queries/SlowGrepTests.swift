@@ -79,21 +79,21 @@ struct SlowGrepTests {
         if isReaderWaiting { stream.pendingRequest = RequestID(session: 1, number: 1) }
         var greps = GrepCoordinator()
         greps.streams[1] = stream
-        greps.keepSearchesOpen(of: 1, &test.node.context)
+        greps.keepSearchesOpen(of: 1, test.node.context)
         #expect(cluster.exchange()[.grepNext] == (isReaderWaiting ? 1 : nil))
     }
 
     @Test("a grep at ONE is complete and current although every owner keeps stalling")
     func allOwnersBehind() {
         let test = QuorumGrepCluster { $0.repair.gracePeriod = .seconds(3600) }
-        for (index, key) in (["a", "b", "c"] as [Key]).enumerated() {
+        for (index, key) in (["a", "b", "c"] as [GrepvineKey]).enumerated() {
             test.store(key, "needle", 1, on: [index, (index + 1) % 3])
         }
         test.store("current", "needle", 1, on: [0, 1, 2])
         test.store("deleted", "needle", 1, on: [1])
         test.store("deleted", nil, 2, on: [0, 2])
         for member in test.cluster.nodes {
-            for key in ["a", "b", "c", "deleted"] as [Key] {
+            for key in ["a", "b", "c", "deleted"] as [GrepvineKey] {
                 member.node.withReplica {
                     $0.markBehind(Partition(of: key), delay: .seconds(3600), $1)
                 }

@@ -8,8 +8,8 @@ import Testing
 
 @Suite("Promises, intents and commit records that a failed node leaves behind (C4)")
 struct AbandonedPromiseTests {
-    private static let key = Key("k")
-    private static let ballot = Version(clock: HybridTimestamp(TestNode.start), origin: 77)
+    private static let key = GrepvineKey("k")
+    private static let ballot = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 77)
     private static let id = CommitRecord.ID(partition: Partition(of: key), index: 1, ballot: ballot)
 
     /// Gives a node the metadata records of a previous boot.
@@ -32,8 +32,8 @@ struct AbandonedPromiseTests {
     @Test("a restart restores an intent unless it was released or fulfilled")
     func restart() {
         let (key, ballot) = (Self.key, Self.ballot)
-        let higher = Version(clock: ballot.clock, origin: 79)
-        let cases: [([MetadataRecord], Version?)] = [
+        let higher = GrepvineVersion(clock: ballot.clock, origin: 79)
+        let cases: [([MetadataRecord], GrepvineVersion?)] = [
             ([], ballot), ([.released(ballot, key)], nil), ([.released(higher, key)], ballot),
             ([.fulfilled(ballot, key)], nil), ([.fulfilled(higher, key)], nil),
         ]

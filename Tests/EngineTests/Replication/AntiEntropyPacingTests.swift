@@ -17,7 +17,7 @@ struct AntiEntropyPacingTests {
         cluster.nodes[0].change { node in
             for number in 0..<count {
                 let version = node.context.clock.next(at: node.context.now.wall)
-                let record = Record(key: Key("k\(number)"), version: version, value: [1])
+                let record = Record(key: GrepvineKey("k\(number)"), version: version, value: [1])
                 _ = node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
             }
         }

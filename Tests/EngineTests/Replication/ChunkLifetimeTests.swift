@@ -32,13 +32,15 @@ struct ChunkedType: Sendable, CustomTestStringConvertible {
 
 extension TestNode {
     /// The keys of the chunks that are stored for the collection `k`.
-    fileprivate var chunkKeys: [Key] {
+    fileprivate var chunkKeys: [GrepvineKey] {
         node.replica.store.chunkNames(of: "k").map { InternalKey.chunk($0, of: "k") }.sorted()
     }
 
-    fileprivate func record(_ key: Key) -> Record? { node.replica.store.find(key)?.record }
+    fileprivate func record(_ key: GrepvineKey) -> Record? { node.replica.store.find(key)?.record }
 
-    fileprivate func withHash(of key: Key, _ body: (UnsafeRawBufferPointer, KeyHash) -> Void) {
+    fileprivate func withHash(
+        of key: GrepvineKey, _ body: (UnsafeRawBufferPointer, KeyHash) -> Void
+    ) {
         key.bytes.withUnsafeBytes {
             body($0, node.replica.store.hash(of: $0, partition: Partition(of: key)))
         }
@@ -88,7 +90,7 @@ struct ChunkLifetimeTests {
 
     @Test("a chunk is in the partition of its collection, whatever the key's hash tag")
     func placement() {
-        for key in ["k", "{a}b", "}{", "a/b#c", "{}", "@db1/{x}/y"].map({ Key($0) }) {
+        for key in ["k", "{a}b", "}{", "a/b#c", "{}", "@db1/{x}/y"].map({ GrepvineKey($0) }) {
             let chunk = InternalKey.chunk(Array("n.1".utf8), of: key)
             #expect(Partition(of: chunk) == Partition(of: key))
             #expect(InternalKey.parseChunk(chunk.bytes)?.collection == key)

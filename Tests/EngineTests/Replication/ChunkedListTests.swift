@@ -88,7 +88,7 @@ struct ChunkedListTests {
             _ = client.complete(["LPUSH", "queue"] + Array(repeating: job, count: 50))
         }
         #expect(client.complete(["LLEN", "queue"]) == ":10000\r\n")
-        let key = Key("queue")
+        let key = GrepvineKey("queue")
         let partition = Partition(of: key)
         #expect(client.test.node.replica.valueLength(of: key, partition) < 60_000)
         for _ in 0..<10_000 { #expect(client.complete(["RPOP", "queue"]) == "$99\r\n\(job)\r\n") }

@@ -130,7 +130,7 @@ struct ChunkedTableTests {
             let pairs = (start..<start + 500).flatMap { ["\($0 % 977)", "player:\($0)"] }
             _ = client.finish(TestRedisClient.command(["ZADD", "board"] + pairs))
         }
-        let key = Key("board")
+        let key = GrepvineKey("board")
         let partition = Partition(of: key)
         #expect(client.test.node.replica.valueLength(of: key, partition) < 80_000)
         #expect(client.complete(["ZCARD", "board"]) == ":20000\r\n")
@@ -152,7 +152,7 @@ struct ChunkedTableTests {
             _ = client.finish(commands)
         }
         #expect(client.complete(["XLEN", "log"]) == ":20000\r\n")
-        let key = Key("log")
+        let key = GrepvineKey("log")
         let partition = Partition(of: key)
         #expect(client.test.node.replica.valueLength(of: key, partition) < 20_000)
         let count = client.test.chunks
@@ -172,7 +172,7 @@ struct ChunkedTableTests {
     func hostileRecords() {
         var random = SeededGenerator(seed: 5)
         let record = "\t2\n\ta.0-1\t3\t20\t0\n\tb.1-2\t4\t30\t99999\n\tc.2-3\t7\t50\ta\t5\n"
-        let types: [(ContentType, [[String]])] = [
+        let types: [(GrepvineContentType, [[String]])] = [
             (
                 .chunkedHash,
                 [["hset", "f", "v"], ["hget", "f"], ["hgetall"], ["hdel", "a", "b"]]

@@ -12,7 +12,7 @@ struct ClusterTimeTests {
         var own: Duration
         var others: [Duration]
 
-        static let epoch = WallTime(milliseconds: 1_767_323_045_000)
+        static let epoch = GrepvineTime(milliseconds: 1_767_323_045_000)
 
         init(own: Duration = .zero, others: [Duration]) {
             (self.own, self.others) = (own, others)
@@ -20,7 +20,7 @@ struct ClusterTimeTests {
             time.members = others.count + 1
         }
 
-        private var trueTime: WallTime {
+        private var trueTime: GrepvineTime {
             Self.epoch + (instant - Instant(nanoseconds: 5_000_000_000))
         }
 

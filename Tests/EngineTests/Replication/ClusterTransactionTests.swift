@@ -266,7 +266,7 @@ struct TransactionQueueTests {
     @Test("followers share a key with their leader and wait for no transaction outside the group")
     func followers() {
         var queue = TransactionQueue()
-        let keys: [[Key]] = [
+        let keys: [[GrepvineKey]] = [
             ["a", "b"], ["x"], ["a", "c"], ["c"], ["b"], ["b", "x"], ["b"], ["a"],
         ]
         for (id, keys) in zip(1..., keys) { queue.add(UInt64(id), keys: keys, weight: 1) }

@@ -10,7 +10,7 @@ import Testing
 
 @Suite("Fences and leases of get-or-compute")
 struct ComputeCommandTests {
-    private typealias Step = (reply: CommandReply, version: Version)
+    private typealias Step = (reply: CommandReply, version: GrepvineVersion)
 
     private static let value = ComputeCommand.Value(Array("computed".utf8), .text, .never)
     private static let acquire = ComputeCommand.acquire(holder: 1, ttl: .seconds(5), replacing: nil)
@@ -45,7 +45,9 @@ struct ComputeCommandTests {
     }
 
     @discardableResult
-    private func send(_ command: ComputeCommand, on key: Key = "k", _ cluster: ThreeNodeCluster)
+    private func send(
+        _ command: ComputeCommand, on key: GrepvineKey = "k", _ cluster: ThreeNodeCluster
+    )
         throws -> Step
     {
         try step(responses(to: [.atomic(key, AtomicCommand(command))], cluster).first)
@@ -54,7 +56,7 @@ struct ComputeCommandTests {
     private func step(_ response: Response?) throws -> Step {
         if case .failure(let failure) = response { throw failure }
         guard case .atomic(let reply, let version) = response else {
-            throw Failure(.badRequest, "no reply")
+            throw GrepvineFailure(.badRequest, "no reply")
         }
         return (reply, version)
     }
@@ -135,7 +137,7 @@ struct ComputeCommandTests {
     @Test("a lease has one holder until it expires or is released, and is no key")
     func lease() throws {
         let cluster = try Self.cluster()
-        let key = Key([UInt8](repeating: 97, count: Key.maxLength))
+        let key = GrepvineKey([UInt8](repeating: 97, count: GrepvineKey.maxLength))
         let rival = ComputeCommand.acquire(holder: 2, ttl: .seconds(5), replacing: nil)
         func reply(_ command: ComputeCommand) throws -> CommandReply {
             try send(command, on: key, cluster).reply

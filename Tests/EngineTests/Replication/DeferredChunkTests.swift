@@ -9,9 +9,9 @@ struct DeferredChunkTests {
     @Test("a block requests the chunks of all its commands at once")
     func oneRestart() throws {
         let text = Array((0..<100).map { "field\($0)\tvalue\n" }.joined().utf8)
-        var values: [Key: StoredValue?] = ["other": nil]
-        var chunks: [Key: [UInt8]] = [:]
-        for key in ["a", "b"] as [Key] {
+        var values: [GrepvineKey: StoredValue?] = ["other": nil]
+        var chunks: [GrepvineKey: [UInt8]] = [:]
+        for key in ["a", "b"] as [GrepvineKey] {
             let split = try #require(
                 ChunkedWrite(
                     StoredValue(text, .hash), of: key, under: .zero, size: 64))
@@ -23,8 +23,9 @@ struct DeferredChunkTests {
             .commands(commands.map { $0.split(separator: " ").map { Array($0.utf8) } }))
         func run() -> (reply: CommandReply, missing: TransactionContext.MissingInput?) {
             var context = TransactionContext(
-                values, AtomicCommand.Context(now: WallTime(milliseconds: 1), maxValueSize: 1000))
-            let reply = block.run(in: &context, engine: nil)
+                values,
+                AtomicCommand.Context(now: GrepvineTime(milliseconds: 1), maxValueSize: 1000))
+            let reply = block.run(in: context, engine: nil)
             return (reply, context.missingInput)
         }
 

@@ -5,8 +5,8 @@ import Testing
 
 @Suite("Deltas in commit records")
 struct DeltaRecoveryTests {
-    private static func version(_ time: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: time << 16), origin: 1)
+    private static func version(_ time: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: time << 16), origin: 1)
     }
 
     private static func record(_ time: UInt64, _ suffix: String = "") -> Record {

@@ -11,7 +11,8 @@ import Testing
 struct EvictionRoleTests {
     private static let value = String(repeating: "x", count: 4000)
 
-    private func makeCluster(_ policy: Eviction = .s3fifo, owners: Int = 3) -> ThreeNodeCluster {
+    private func makeCluster(_ policy: NodeEviction = .s3fifo, owners: Int = 3) -> ThreeNodeCluster
+    {
         let cluster = ThreeNodeCluster(owners: owners) {
             $0.limits.maxMemory = 2 << 20
             $0.limits.eviction = policy
@@ -62,7 +63,7 @@ struct EvictionRoleTests {
 
     @Test("a report has a key at most three times, and the next report has it again")
     func repeats() throws {
-        let (test, key) = (makeCluster().nodes[0], Key("k"))
+        let (test, key) = (makeCluster().nodes[0], GrepvineKey("k"))
         let (known, hash) = (test.node.topology, test.node.store.hash(of: key))
         let topology = try #require(known)
         var buffer = ReadReportBuffer()
@@ -75,8 +76,8 @@ struct EvictionRoleTests {
 
     @Test(
         "a key that is read at ONE stays, although no time passes (E2)", .long,
-        arguments: [Eviction.s3fifo, .volatileS3fifo])
-    func readAtOne(policy: Eviction) {
+        arguments: [NodeEviction.s3fifo, .volatileS3fifo])
+    func readAtOne(policy: NodeEviction) {
         let cluster = makeCluster(policy)
         _ = cluster.call([["SET", "popular", "v", "EX", "1000"]])
         let reader = TestRedisClient(cluster.nodes[1])

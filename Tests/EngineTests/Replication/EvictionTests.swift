@@ -22,12 +22,14 @@ struct EvictionTests {
             .flatMap { Int($0.dropFirst("grepvine_\(name) ".count)) }
     }
 
-    private func limit(of key: Key) -> HybridTimestamp? {
+    private func limit(of key: GrepvineKey) -> HybridTimestamp? {
         key.bytes.withUnsafeBytes { test.node.store.evictionLimit(of: $0, Partition(of: key)) }
     }
 
     /// Delivers an eviction notice for `key` from `peer`, which need not own the partition.
-    private func sendEvictionNotice(_ key: Key, _ version: Version, from peer: NodeID) -> Bool {
+    private func sendEvictionNotice(
+        _ key: GrepvineKey, _ version: GrepvineVersion, from peer: NodeID
+    ) -> Bool {
         var bytes: [UInt8] = []
         key.bytes.withUnsafeBytes { PeerEvictionNotice.append($0, version, to: &bytes) }
         return bytes.withUnsafeBytes { bytes in
@@ -35,8 +37,9 @@ struct EvictionTests {
         }
     }
 
-    private func version(_ milliseconds: Int64) -> Version {
-        Version(clock: HybridTimestamp(TestNode.start + .milliseconds(milliseconds)), origin: 3)
+    private func version(_ milliseconds: Int64) -> GrepvineVersion {
+        GrepvineVersion(
+            clock: HybridTimestamp(TestNode.start + .milliseconds(milliseconds)), origin: 3)
     }
 
     @Test(

@@ -68,7 +68,7 @@ struct ExpiryChangeTests {
         #expect(Self.call(["SET", "k", "6"], on: writer, in: cluster) == "+OK\r\n")
         cluster.isolated = [0]
         #expect(Self.call(["SET", "k", "7"], on: writer, in: cluster) == "+OK\r\n")
-        let partition = Partition(of: "k" as Key)
+        let partition = Partition(of: "k" as GrepvineKey)
         var horizons = coordinator.node.replica.horizons
         horizons.reset(partition, above: cluster.nodes[1].node.context.clock.latest)
         coordinator.node.replica.restoreHorizon(horizons.entry(of: partition))
@@ -101,7 +101,7 @@ struct ExpiryChangeTests {
             cluster.run(for: .milliseconds(50))
             for case .reply(let reply, id) in coordinator.effects { response = reply }
         }
-        let changed = cluster.nodes.count { $0.node.store.find("k" as Key)?.expiry != nil }
+        let changed = cluster.nodes.count { $0.node.store.find("k" as GrepvineKey)?.expiry != nil }
         switch try #require(response) {
         case .written(let receipt): #expect(thirdOwnerReturns && receipt.acks == 3 && changed == 3)
         case .failure(let failure):
@@ -128,7 +128,7 @@ struct ExpiryChangeTests {
             _ = cluster.exchange()
             cluster.advance(.milliseconds(1))
         }
-        let receipts = coordinator.effects.compactMap { effect -> WriteReceipt? in
+        let receipts = coordinator.effects.compactMap { effect -> GrepvineWriteReceipt? in
             if case .reply(.written(let receipt), _) = effect { receipt } else { nil }
         }
         #expect(receipts.map(\.existed) == [true])

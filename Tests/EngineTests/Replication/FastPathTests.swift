@@ -55,14 +55,14 @@ struct FastPathTests {
     func nonOwnerVersionMismatch(ahead: Int) {
         let cluster = ThreeNodeCluster(owners: 2)
         _ = cluster.call([["SET", "k", "old"], ["SET", "l", "same"]])
-        let key = Key("k")
+        let key = GrepvineKey("k")
         cluster.nodes[ahead].change { node in
             key.bytes.withUnsafeBytes { bytes in
                 let hash = node.replica.store.hash(of: bytes, partition: Partition(of: key))
                 let value = Array("newer".utf8)
                 value.withUnsafeBytes {
                     _ = node.replica.mergeAsSoleOwner(
-                        bytes, hash, value: $0, .bytes, expiry: nil, &node.context)
+                        bytes, hash, value: $0, .bytes, expiry: nil, node.context)
                 }
             }
         }
@@ -74,8 +74,9 @@ struct FastPathTests {
     }
 
     /// Evicts a key from one replica, up to a time that is some milliseconds ahead.
-    private func evict(_ key: Key, from test: TestNode, ahead: Int) {
-        let limit = Version.upperBound(HybridTimestamp(test.now.wall + .milliseconds(ahead)))
+    private func evict(_ key: GrepvineKey, from test: TestNode, ahead: Int) {
+        let limit = GrepvineVersion.upperBound(
+            HybridTimestamp(test.now.wall + .milliseconds(ahead)))
         test.change { node in
             let hash = node.replica.store.hash(of: key)
             key.bytes.withUnsafeBytes { node.replica.evict($0, hash, upTo: limit) }

@@ -9,7 +9,7 @@ import Testing
 struct FullCacheOperationTests {
     private static let value = String(repeating: "v", count: 50_000)
 
-    private static func smallNode(_ eviction: Eviction) -> TestNode {
+    private static func smallNode(_ eviction: NodeEviction) -> TestNode {
         TestNode {
             $0.limits.maxMemory = 4 << 20
             $0.limits.valueCompression = .off
@@ -20,10 +20,10 @@ struct FullCacheOperationTests {
     @Test(
         "an OOM reply names the remedy for the policy",
         arguments: [
-            (Eviction.noeviction, "; raise --max-memory, delete or expire keys, or run"),
-            (Eviction.volatileS3fifo, "; only keys with an expiry are evicted"),
+            (NodeEviction.noeviction, "; raise --max-memory, delete or expire keys, or run"),
+            (NodeEviction.volatileS3fifo, "; only keys with an expiry are evicted"),
         ])
-    func remedy(_ eviction: Eviction, _ advice: String) {
+    func remedy(_ eviction: NodeEviction, _ advice: String) {
         let client = TestRedisClient(Self.smallNode(eviction))
         for key in 0..<100 { _ = client.call("SET", "k\(key)", Self.value) }
         for command in ["SET", "APPEND"] {

@@ -41,13 +41,13 @@ struct FullMemoryTests {
     @Test("a coordinator backs off from a full owner and does not report it as slow (E1)")
     func backsOff() throws {
         let test = TestNode {
-            $0.seeds = [Address(host: "h2", port: 1)]
+            $0.seeds = [GrepvineAddress(host: "h2", port: 1)]
             $0.limits.allowsFastPath = false
         }
         let others = (2...3).map { NodeID(high: $0, low: $0) }
         let members = ([test.node.id] + others).map { id in
             Member(
-                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                id: id, name: "n\(id.high)", address: GrepvineAddress(host: "h\(id.high)", port: 1),
                 bootEpoch: 7)
         }
         let topology = Topology.initial(

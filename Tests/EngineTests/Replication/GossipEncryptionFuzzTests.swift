@@ -45,7 +45,7 @@ struct GossipEncryptionFuzzTests {
             if kind == .malformedBody { last = wire }
             if kind == .wrongKey { dropped += 1 }
             let port = UInt16.random(in: 1...5, using: &random)
-            node.receive(wire, from: Address(host: "10.0.0.8", port: port))
+            node.receive(wire, from: GrepvineAddress(host: "10.0.0.8", port: port))
             for bytes in node.takeSent() { maxSize = max(maxSize, bytes.count) }
             if round % 64 == 0 { node.advance(.milliseconds(20)) }
             node.clearLog()

@@ -12,11 +12,11 @@ struct GossipEncryptionTests {
     @Test(
         "each encryption mode sends and accepts the expected formats (S6)",
         arguments: [
-            (GossipEncryption.accept, false, true, true), (.prefer, true, true, true),
+            (NodeGossipEncryption.accept, false, true, true), (.prefer, true, true, true),
             (.require, true, true, false),
         ])
     func modes(
-        _ mode: GossipEncryption, _ encrypts: Bool, _ acceptsEncrypted: Bool,
+        _ mode: NodeGossipEncryption, _ encrypts: Bool, _ acceptsEncrypted: Bool,
         _ acceptsPlaintext: Bool
     )
         throws
@@ -136,7 +136,7 @@ struct GossipEncryptionTests {
 
     @Test("an unknown sender never receives more bytes than it sent (S6)")
     func amplification() {
-        for mode in [GossipEncryption.accept, .prefer, .require] {
+        for mode in [NodeGossipEncryption.accept, .prefer, .require] {
             let node = EncryptedGossipNode(mode)
             _ = node.takeSent()
             for key in [UInt8(1), 2] {
@@ -149,7 +149,8 @@ struct GossipEncryptionTests {
                         sender.ping, sender.plaintext(GossipSender.pingMessage),
                     ] {
                         node.receive(
-                            wire, from: Address(host: "10.0.0.7", port: UInt16(padding + 1)))
+                            wire, from: GrepvineAddress(host: "10.0.0.7", port: UInt16(padding + 1))
+                        )
                         let replyBytes = node.takeSent().reduce(0) { $0 + $1.count }
                         #expect(replyBytes <= wire.count, "\(mode) \(key) \(padding)")
                     }
@@ -165,13 +166,13 @@ struct GossipEncryptionTests {
         let sender = GossipSender(key: 2)
         for round in 0..<2000 {
             node.receive(
-                sender.ping, from: Address(host: "10.0.0.7", port: UInt16(1 + round % 500)))
+                sender.ping, from: GrepvineAddress(host: "10.0.0.7", port: UInt16(1 + round % 500)))
         }
         #expect(node.count(of: .unknownKey) == 2000)
         #expect(node.logged.count { $0.name == "gossip-datagram-rejected" } == 64)
         #expect(node.takeSent().count == 64)
         node.advance(.seconds(11))
-        node.receive(sender.ping, from: Address(host: "10.0.0.7", port: 1))
+        node.receive(sender.ping, from: GrepvineAddress(host: "10.0.0.7", port: 1))
         #expect(
             node.logged.last { $0.name == "gossip-datagram-rejected" }?.fields.last?.value
                 == .integer(3))

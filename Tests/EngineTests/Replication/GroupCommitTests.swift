@@ -166,7 +166,8 @@ struct GroupCommitTests {
         cluster.nodes[0].change { node in
             let leader =
                 node.transactions.transactions.first { !$1.group.followers.isEmpty }?.key ?? 0
-            let failure = Failure(.overloaded, cause: "the owners are full", outcome: .notApplied)
+            let failure = GrepvineFailure(
+                .overloaded, cause: "the owners are full", outcome: .notApplied)
             node.transactions.transactions[leader]?.failure = failure
         }
         #expect(finish() == Self.integers(1...4))

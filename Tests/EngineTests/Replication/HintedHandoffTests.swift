@@ -14,16 +14,17 @@ struct HintedHandoffTests {
     private static func hint(
         _ key: String, clock: UInt64 = 1, value: Int = 100, missedAt: Instant = .start
     ) -> Hint {
-        let key = Key(key)
-        let version = Version(clock: HybridTimestamp(rawValue: clock), origin: 5)
+        let key = GrepvineKey(key)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 5)
         let record = Record(
             key: key, version: version, kind: .value, expiry: nil, contentType: .bytes,
             value: [UInt8](repeating: 7, count: value))
         return Hint(record: record.encoded(), missedAt: missedAt)
     }
 
-    private static func settings(memory: Int = 1 << 20, perNode: Int = 1 << 20) -> HintSettings {
-        var settings = HintSettings()
+    private static func settings(memory: Int = 1 << 20, perNode: Int = 1 << 20) -> NodeHintSettings
+    {
+        var settings = NodeHintSettings()
         settings.memory = memory
         settings.memoryPerNode = perNode
         return settings
@@ -131,7 +132,7 @@ struct HintedHandoffTests {
             }
             sent.append(number)
         }
-        #expect(sent.count == HintSettings.maxInFlight)
+        #expect(sent.count == NodeHintSettings.maxInFlight)
         #expect(state.count == 300)
         state.update(Self.owner) { $0.markDelivered(3) }
         let next = state.update(Self.owner) { $0.nextToReplay(now: .start) }
@@ -164,7 +165,7 @@ struct HintedHandoffTests {
         #expect(
             drained.allSatisfy { hint in
                 let number = Int(hint.version.clock.rawValue) - 1
-                return hint.key == Key("key \(number % 40)") && (number >= 24)
+                return hint.key == GrepvineKey("key \(number % 40)") && (number >= 24)
             })
     }
 
@@ -172,7 +173,7 @@ struct HintedHandoffTests {
     func model(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         var queue = HintQueue(seed: seed)
-        var expected: [Key: Hint] = [:]
+        var expected: [GrepvineKey: Hint] = [:]
         for step in 0..<6000 {
             if random.next() % 10 < (step / 1000 % 2 == 0 ? 2 : 8) {
                 let hint = queue.popFirst()
@@ -203,20 +204,20 @@ struct HintedHandoffTests {
             record: hint.record, partition: hint.partition,
             purpose: .readRepair(ReadRepairID(version: hint.version, owner: owner)),
             deadline: test.now.instant)
-        test.change { $0.handoff.storeHint(of: write, for: [$0.id, owner], &$0.context) }
+        test.change { $0.handoff.storeHint(of: write, for: [$0.id, owner], $0.context) }
         #expect(test.node.handoff.owners == [owner])
         #expect(test.node.pendingWork.hints == 1)
     }
 }
 
 extension Hint {
-    fileprivate var key: Key { withRecord { Key(Array($0.key)) } }
-    fileprivate var version: Version { withRecord { $0.version } }
+    fileprivate var key: GrepvineKey { withRecord { GrepvineKey(Array($0.key)) } }
+    fileprivate var version: GrepvineVersion { withRecord { $0.version } }
 }
 
 extension HintedHandoff {
     fileprivate mutating func add(
-        _ hint: Hint, for owner: NodeID, _ settings: HintSettings
+        _ hint: Hint, for owner: NodeID, _ settings: NodeHintSettings
     ) -> [(owner: NodeID, partition: Partition)] {
         hint.record.withUnsafeBytes { add($0, for: owner, missedAt: hint.missedAt, settings) }
     }

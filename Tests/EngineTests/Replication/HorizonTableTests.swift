@@ -4,7 +4,7 @@ import Testing
 @testable import GrepvineReplication
 
 private func clock(_ number: Int64) -> HybridTimestamp {
-    HybridTimestamp(WallTime(milliseconds: number))
+    HybridTimestamp(GrepvineTime(milliseconds: number))
 }
 
 private func horizon(_ limit: Int64, _ stable: Int64) -> PurgeHorizon {

@@ -55,7 +55,7 @@ struct LaggingReplicaTests {
         }
         let hints = cluster.nodes[0].node.handoff.targets[Self.third]
         #expect(hints?.count == 0 && hints?.counts.dropped == 60)
-        let partitions = PartitionSet(Self.keys.map { Partition(of: Key($0)) })
+        let partitions = PartitionSet(Self.keys.map { Partition(of: GrepvineKey($0)) })
         let dirty = cluster.nodes[0].node.antiEntropy.peerStates[Self.third]?.dirty
         #expect(hints?.missed == partitions && dirty == partitions)
         #expect(reconnectThird(cluster)[.behind] == 1)
@@ -107,7 +107,7 @@ struct LaggingReplicaTests {
         let cluster = ThreeNodeCluster()
         let members = cluster.nodes[0].node.topology?.members ?? []
         let absent = Member(
-            id: NodeID(high: 4, low: 1), name: "n4", address: Address(host: "h4", port: 1))
+            id: NodeID(high: 4, low: 1), name: "n4", address: GrepvineAddress(host: "h4", port: 1))
         for test in cluster.nodes {
             test.node.context.topology = Topology(
                 cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,

@@ -71,7 +71,7 @@ struct LargeCollectionTests {
     func restoresOwnDump() {
         let client = Self.client()
         var list: StoredValue?
-        let context = AtomicCommand.Context(now: WallTime(milliseconds: 1), maxValueSize: 2000)
+        let context = AtomicCommand.Context(now: GrepvineTime(milliseconds: 1), maxValueSize: 2000)
         let push = (["rpush"] + Self.elements(0..<70, size: 1000)).map { Array($0.utf8) }
         _ = AtomicCommand(push).apply(to: &list, context)
         guard case .bytes(let payload) = AtomicCommand("dump").apply(to: &list, context) else {
@@ -92,7 +92,7 @@ struct LargeCollectionTests {
             AtomicCommand(arguments.map { Array($0.utf8) }), for: .none,
             until: proposer.now.instant + .seconds(5))
         proposer.change {
-            $0.atomicCommands.proposer.propose(add, on: Key("k"), &$0.context, &$0.replica)
+            $0.atomicCommands.proposer.propose(add, on: GrepvineKey("k"), $0.context, $0.replica)
         }
         proposer.node.endBatch()
         (cluster.isolated, cluster.delayed) = ([2], (1, 0))
@@ -106,7 +106,7 @@ struct LargeCollectionTests {
         // The root of a set of 20 MB in two chunks.
         let root = StoredValue(
             Array("\t2\n\ta\t9\t10000000\t0\n\tb\t9\t10000000\t5\n".utf8), .chunkedSet)
-        let context = AtomicCommand.Context(now: WallTime(milliseconds: 1), maxValueSize: 2000)
+        let context = AtomicCommand.Context(now: GrepvineTime(milliseconds: 1), maxValueSize: 2000)
         var transaction = TransactionContext(["from": root, "to": root], context)
         #expect(
             transaction.perform(AtomicCommand("renamenx", "from", "to").arguments) == .integer(0))
@@ -122,7 +122,7 @@ struct LargeCollectionTests {
         func chunks() -> Set<[UInt8]> {
             var root: [UInt8] = []
             client.test.change {
-                root = $0.replica.loadRecord("k", Partition(of: "k"), &$0.context)?.value ?? []
+                root = $0.replica.loadRecord("k", Partition(of: "k"), $0.context)?.value ?? []
             }
             return Set(RootRecord.chunkNames(in: root))
         }

@@ -19,7 +19,7 @@ struct LocalReplicaTests {
         let test = node ?? test
         let members = ([test.node.id] + peers).map { id in
             Member(
-                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                id: id, name: "n\(id.high)", address: GrepvineAddress(host: "h\(id.high)", port: 1),
                 bootEpoch: 7)
         }
         let topology = Topology(
@@ -39,7 +39,7 @@ struct LocalReplicaTests {
     }
 
     private func write(at seconds: Int64) -> WriteCoordinator.Reply {
-        let version = Version(clock: clock(seconds), origin: 1)
+        let version = GrepvineVersion(clock: clock(seconds), origin: 1)
         let record = Record(key: "k", version: version, value: [1]).encoded()
         return test.node.withReplica { $0.merge(record, expected: nil, &$1) }
     }
@@ -67,7 +67,7 @@ struct LocalReplicaTests {
     func refusedWrite() {
         let test = TestNode { $0.limits.maxMemory = 512 << 10 }
         let record = Record(
-            key: "k", version: Version(clock: clock(-1), origin: 1),
+            key: "k", version: GrepvineVersion(clock: clock(-1), origin: 1),
             value: [UInt8](repeating: 1, count: 1 << 20)
         ).encoded()
         for (owners, expected) in [([0], PartitionState.inSync), ([0, 1, 2], .catchingUp)] {

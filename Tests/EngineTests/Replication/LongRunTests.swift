@@ -120,7 +120,7 @@ struct LongRunTests {
         cluster.runsTransactions = false
         start(Self.long, on: cluster.nodes[0])
         pass(20, in: cluster)
-        cluster.nodes[0].change { $0.transactions.sessionClosed(100, &$0.context, &$0.replica) }
+        cluster.nodes[0].change { $0.transactions.sessionClosed(100, $0.context, $0.replica) }
         cluster.runsTransactions = true
         pass(50, in: cluster)
         #expect(cluster.nodes[0].metrics.longTransactionRuns == 1)

@@ -16,15 +16,15 @@ struct LostRecordsTests {
         func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool { false }
     }
 
-    private static let key = Key("list")
+    private static let key = GrepvineKey("list")
 
-    private static func version(_ clock: UInt64) -> Version {
-        Version(
+    private static func version(_ clock: UInt64) -> GrepvineVersion {
+        GrepvineVersion(
             clock: HybridTimestamp(rawValue: HybridTimestamp(TestNode.start).rawValue + clock),
             origin: 1)
     }
 
-    private static func chunkKey(_ name: String) -> Key {
+    private static func chunkKey(_ name: String) -> GrepvineKey {
         InternalKey.chunk(Array(name.utf8), of: key)
     }
 
@@ -44,7 +44,7 @@ struct LostRecordsTests {
     private static let members = (1...2 as ClosedRange<UInt64>).map { number in
         Member(
             id: NodeID(high: number, low: 2), name: "n\(number)",
-            address: Address(host: "h\(number)", port: 1), bootEpoch: 1)
+            address: GrepvineAddress(host: "h\(number)", port: 1), bootEpoch: 1)
     }
 
     /// Returns a log of the history without the `lost` records, after a power failure.
@@ -86,7 +86,7 @@ struct LostRecordsTests {
     }
 
     /// The version of the list and the names of the stored chunks, such as `1ab`.
-    private static func list(_ node: borrowing Node) -> String {
+    private static func list(_ node: Node) -> String {
         let found = node.store.find(key)?.version
         let number = [1, 2].first { version($0) == found } ?? 0
         return "\(number)"
@@ -122,16 +122,16 @@ struct LostRecordsTests {
             node = Self.node(log, owners: 2)
         }
         if isChunkFound { _ = node.replica.mergeAsSoleOwner(batch: [Self.history[2]], [], .repair) }
-        Self.finishRecovery(&node)
+        Self.finishRecovery(node)
         let recovered = Self.list(node)
         #expect(recovered == (isChunkFound ? "2ab" : "1a"))
     }
 
-    private static func finishRecovery(_ node: inout Node) {
+    private static func finishRecovery(_ node: Node) {
         node.withReplica { replica, context in
             let partition = Partition(of: key)
             replica.partitions.recordCopy(partition, from: members[1].id, peerIsInSync: false)
-            replica.settleWithheldRecords(in: partition, &context)
+            replica.settleWithheldRecords(in: partition, context)
         }
     }
 
@@ -151,12 +151,12 @@ struct LostRecordsTests {
             context.time.evaluate(at: context.now.instant)
             let horizons = HorizonList(Partition(of: Self.key), .none)
             page.withUnsafeBytes {
-                _ = replica.mergeCopies($0, from: horizons, accepts: { _ in true }, &context)
+                _ = replica.mergeCopies($0, from: horizons, accepts: { _ in true }, context)
             }
         }
         let recovering = Self.list(node)
         #expect(recovering == "1a")
-        Self.finishRecovery(&node)
+        Self.finishRecovery(node)
         let root = node.store.find(Self.key)?.record
         let chunk = node.store.find(Self.chunkKey("a"))?.record
         #expect(root?.value == Self.history[hasEvicted ? 3 : 1].value)

@@ -19,7 +19,7 @@ struct LostReplyTests {
         }
         let members = [test.node.id, Self.other].map { id in
             Member(
-                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                id: id, name: "n\(id.high)", address: GrepvineAddress(host: "h\(id.high)", port: 1),
                 respPort: 0, httpPort: 0, bootEpoch: 7, zone: "", host: "", weight: 100,
                 state: .active)
         }
@@ -63,7 +63,7 @@ struct LostReplyTests {
     @Test("a duplicate version reply does not cancel the request for the value (R1)")
     func repeatedVersion() throws {
         let record = Record(
-            key: "k", version: Version(clock: HybridTimestamp(TestNode.start), origin: 5),
+            key: "k", version: GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 5),
             kind: .value, expiry: nil, contentType: .bytes, value: [7])
         let version = ReplicaReadReply(record, at: TestNode.start, withValue: false)
         let id = RequestID(session: 1, number: 2)

@@ -32,7 +32,7 @@ struct MemberSettingsTests {
 
     @Test("a small node that evicts deletes nothing, and its health names the setting (E1)")
     func smallNode() {
-        for policy in Eviction.allCases {
+        for policy in NodeEviction.allCases {
             let cluster = Self.cluster { index, node in
                 node.limits.eviction = index == 2 ? .s3fifo : policy
                 if index == 2 { node.limits.maxMemory = 1 << 20 }
@@ -105,11 +105,11 @@ struct MemberSettingsTests {
         func isAccepted(boot: UInt64, at host: String) -> Bool {
             var hello = HandshakeHello(
                 role: .node, cluster: "grepvine", node: peer, bootEpoch: boot, name: "n2")
-            hello.address = Address(host: host, port: 1)
+            hello.address = GrepvineAddress(host: host, port: 1)
             return (try? test.node.handleHello(hello, from: "test").get()) != nil
         }
         let first = MembershipUpdate(
-            id: peer, name: "n2", address: Address(host: "a", port: 1),
+            id: peer, name: "n2", address: GrepvineAddress(host: "a", port: 1),
             state: MemberState(bootEpoch: 1, incarnation: 0, liveness: .alive))
         test.node.context.gossip.restoreMembers([first], now: test.now.instant)
         test.node.context.updatePeers()

@@ -20,7 +20,7 @@ struct MissedWritesTests {
         let members = (1...3).map { number in
             Member(
                 id: NodeID(high: UInt64(number), low: 1), name: "n\(number)",
-                address: Address(host: "h\(number)", port: 1), bootEpoch: 7)
+                address: GrepvineAddress(host: "h\(number)", port: 1), bootEpoch: 7)
         }
         test.node.context.topology = Topology(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,

@@ -31,14 +31,14 @@ struct MutationRoundTests {
             .set("k", value: [97], .bytes, .keep, .quorum), .delete("k", .quorum),
             .set("k", value: [98], .bytes, .keep, .quorum),
         ]
-        var versions: [Version] = []
+        var versions: [GrepvineVersion] = []
         for case .written(let receipt) in responses(to: requests) {
             versions.append(receipt.version)
         }
         try #require(versions.count == 3)
         #expect(Set(versions.map(\.clock)).count == 1, "they share a round")
         #expect(versions[0] < versions[1] && versions[1] < versions[2])
-        let stored = cluster.nodes[1].node.store.find("k" as Key)?.version
+        let stored = cluster.nodes[1].node.store.find("k" as GrepvineKey)?.version
         #expect(stored == versions[2] && cluster.value(of: "k", at: 1) == "b")
     }
 
@@ -48,7 +48,7 @@ struct MutationRoundTests {
         let command = isBatched ? AtomicCommand(batching: [set, set]) : set
         let response = try #require(responses(to: [.atomic("k", command)]).first)
         #expect(cluster.value(of: "k", at: 1) == nil)
-        let code: Failure.Code? =
+        let code: GrepvineFailure.Code? =
             if case .failure(let failure) = response { failure.code } else { nil }
         #expect(isBatched || code == .badRequest)
     }

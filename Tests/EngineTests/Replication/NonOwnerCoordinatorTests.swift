@@ -18,7 +18,7 @@ struct NonOwnerCoordinatorTests {
 
     private static let epoch: UInt64 = 5
     private static let owners = [2, 3, 4].map { NodeID(high: $0, low: $0) }
-    private static let old = Version(
+    private static let old = GrepvineVersion(
         clock: HybridTimestamp(TestNode.start + .seconds(-1)), origin: 5)
 
     private let test: TestNode
@@ -37,7 +37,7 @@ struct NonOwnerCoordinatorTests {
     private static func topology(_ epoch: UInt64, order: [UInt16] = [1, 2, 3]) -> Topology? {
         let members = ([NodeID(high: 1, low: 1)] + owners).map { id in
             Member(
-                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                id: id, name: "n\(id.high)", address: GrepvineAddress(host: "h\(id.high)", port: 1),
                 bootEpoch: 7)
         }
         return Topology(
@@ -77,14 +77,14 @@ struct NonOwnerCoordinatorTests {
             ReadMessage.decode(bytes).map { (key: Array($0.key), wantsValue: $0.wantsValue) }
         }
         let (key, wantsValue) = try #require(asked)
-        let record = Record(key: Key(key), version: Self.old, value: key)
+        let record = Record(key: GrepvineKey(key), version: Self.old, value: key)
         let answer = ReplicaReadReply(record, at: TestNode.start, withValue: wantsValue)
         receive(
             .readReply, read.header.requestID, ReadReplyMessage(answer).encoded(),
             from: read.peer)
     }
 
-    private func receipt(of id: RequestID) -> WriteReceipt? {
+    private func receipt(of id: RequestID) -> GrepvineWriteReceipt? {
         for case .reply(.written(let receipt), id) in test.node.effects { return receipt }
         return nil
     }
@@ -95,7 +95,7 @@ struct NonOwnerCoordinatorTests {
     func write(isDelete: Bool) throws {
         let id = RequestID(session: 1, number: 2)
         // At QUORUM, only a retried delete is a plain write.
-        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 6)
+        let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 6)
         let request: Request =
             isDelete
             ? .delete("k", .quorum, retrying: version)
@@ -170,7 +170,7 @@ struct NonOwnerCoordinatorTests {
     func formerOwner() throws {
         #expect(test.node.store.statistics.liveKeys == 1)
         let peer = Self.owners[0]
-        let key: Key = "k"
+        let key: GrepvineKey = "k"
         receive(.read, 8, ReadMessage.encoded(wantsValue: true, key: key.bytes), from: peer)
         let answer = try #require(sent(.readReply).first)
         #expect(answer.body == ReadReplyMessage(nil).encoded())

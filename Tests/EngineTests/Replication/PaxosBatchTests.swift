@@ -146,7 +146,7 @@ struct PaxosBatchTests {
         let ballot = node.node.withReplica { $1.clock.nextBallot(at: $1.now.wall) }
         _ = cluster.call([["SET", "a", "v"]])
         node.change {
-            $0.context.write(Record(key: Key("b"), version: ballot), for: .cleanup)
+            $0.context.write(Record(key: GrepvineKey("b"), version: ballot), for: .cleanup)
             $0.dispatchEvents()
         }
         #expect(node.node.writes.fastPath.count == 2)

@@ -9,8 +9,8 @@ struct PaxosPromisesTests {
     private static let hash = KeyHash(bits: 7)
     private static let start = Instant(nanoseconds: 1_000_000_000)
 
-    private static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: clock), origin: 1)
+    private static func version(_ clock: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 1)
     }
 
     private static func grant(_ clock: UInt64, to promises: inout PaxosPromises) -> Bool {

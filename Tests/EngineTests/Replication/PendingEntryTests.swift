@@ -38,7 +38,7 @@ struct PendingEntryTests {
     @Test("the root record stays small however many entries are pending", .long)
     func smallRoot() {
         let client = Self.client(entries: 6000, chunkSize: 32 << 10)
-        let key = Key("s")
+        let key = GrepvineKey("s")
         func rootSize() -> Int { client.test.node.replica.valueLength(of: key, Partition(of: key)) }
         let (size, chunks) = (rootSize(), client.test.chunks)
         for _ in 0..<40 { _ = client.finish(TestRedisClient.command(Self.read(150, as: "me"))) }
@@ -112,7 +112,7 @@ struct PendingEntryTests {
                 .utf8)
         let split = try #require(
             ChunkedWrite(
-                StoredValue(text, .stream), of: Key("s"), under: .zero, size: 64))
+                StoredValue(text, .stream), of: GrepvineKey("s"), under: .zero, size: 64))
         #expect(
             split.chunks.count > 1 && split.chunks.allSatisfy { $0.contentType == .chunkByName })
         let layout = try #require(CollectionTextLayout(.init(.chunkedStream, split.value.bytes)))

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Per-key ordering of a connection's requests")
 struct PerKeySequencerTests {
-    private static let written = Version(clock: HybridTimestamp(rawValue: 7), origin: 1)
+    private static let written = GrepvineVersion(clock: HybridTimestamp(rawValue: 7), origin: 1)
 
     private static func admit(
         _ sequencer: inout PerKeySequencer, _ request: Request, _ number: UInt64,

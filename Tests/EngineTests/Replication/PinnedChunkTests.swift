@@ -18,7 +18,7 @@ struct PinnedChunkTests {
             until: proposer.now.instant + .seconds(5))
         proposer.node.effects = []
         proposer.change {
-            $0.atomicCommands.proposer.propose(read, on: Key("h"), &$0.context, &$0.replica)
+            $0.atomicCommands.proposer.propose(read, on: GrepvineKey("h"), $0.context, $0.replica)
         }
         proposer.node.endBatch()
         _ = cluster.exchange()

@@ -9,7 +9,7 @@ import Testing
 
 @Suite("Read repair below a preempted promise")
 struct PreemptedPromiseTests {
-    private let key = Key("k")
+    private let key = GrepvineKey("k")
     private let cluster = ThreeNodeCluster()
 
     private func record(_ value: String) -> Record {
@@ -22,15 +22,15 @@ struct PreemptedPromiseTests {
 
     private func accept(_ record: Record, at index: Int) -> WriteCoordinator.Reply {
         cluster.nodes[index].node.withReplica { replica, context in
-            replica.merge(record.encoded(), expected: nil, ballot: record.version, &context)
+            replica.merge(record.encoded(), expected: nil, ballot: record.version, context)
         }
     }
 
-    private func promise(_ ballot: Version, at index: Int) -> Bool {
+    private func promise(_ ballot: GrepvineVersion, at index: Int) -> Bool {
         cluster.nodes[index].node.withReplica { replica, context in
             key.bytes.withUnsafeBytes {
                 replica.handlePrepare(
-                    PaxosPrepareMessage(ballot), on: $0, Partition(of: key), &context)
+                    PaxosPrepareMessage(ballot), on: $0, Partition(of: key), context)
             }
         }
     }
@@ -73,7 +73,7 @@ struct PreemptedPromiseTests {
     }
 
     /// Makes node 1 copy `record` during recovery, below an old promise for `ballot`.
-    private func recover(_ record: Record, below ballot: Version) throws {
+    private func recover(_ record: Record, below ballot: GrepvineVersion) throws {
         #expect(promise(ballot, at: 1))
         let partition = Partition(of: key)
         let peers = [0, 2].map { cluster.nodes[$0].node.id }
@@ -82,7 +82,7 @@ struct PreemptedPromiseTests {
                 record.encoded().withUnsafeBytes {
                     replica.mergeCopies(
                         $0, from: HorizonList(partition, replica.horizons[partition]),
-                        accepts: { _ in true }, &context)?.isComplete
+                        accepts: { _ in true }, context)?.isComplete
                 }
             }
         }
@@ -120,7 +120,7 @@ struct PreemptedPromiseTests {
             var checkpoint = checkpoint
             checkpoint.owner = context.id
             replica.restore(
-                PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: true), &context
+                PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: true), context
             )
             return replica.promises.provisionalKeys
         }
@@ -140,7 +140,7 @@ struct PreemptedPromiseTests {
         let checkpoint = Checkpoint(owner: restarted.node.id, metadataRecords: [logged])
         let log = PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: true)
         let wasStored = restarted.node.withReplica { replica, context in
-            replica.restore(log, &context)
+            replica.restore(log, context)
             replica.startHistoryAfterRestart(context)
             return replica.store.wasStored(earlier)
         }

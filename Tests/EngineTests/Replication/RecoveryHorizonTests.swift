@@ -23,7 +23,7 @@ struct RecoveryHorizonTests {
         copier.change { node in
             node.context.topologyVerifiedAt = .start
             node.replica.partitions = states
-            node.context.events.append(.partitionReset(partition))
+            node.context.emit(.partitionReset(partition))
         }
         cluster.run(for: .seconds(10))
         let (left, stable) = copier.node.withReplica { replica, _ in

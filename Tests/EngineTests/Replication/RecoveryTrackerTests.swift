@@ -135,7 +135,8 @@ private func node(_ number: Int) -> NodeID { NodeID(high: 7, low: UInt64(number)
 
 private func member(_ number: Int) -> Member {
     Member(
-        id: node(number), name: "n\(number)", address: Address(host: "127.0.0.1", port: 7000),
+        id: node(number), name: "n\(number)",
+        address: GrepvineAddress(host: "127.0.0.1", port: 7000),
         zone: "", host: "", weight: 100, state: .active)
 }
 

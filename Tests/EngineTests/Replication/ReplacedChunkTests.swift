@@ -23,7 +23,7 @@ struct ReplacedChunkTests {
             AtomicCommand(["hset", "f7", "new"].map { Array($0.utf8) }), for: .none,
             until: other.now.instant + .seconds(5))
         other.change {
-            $0.atomicCommands.proposer.propose(change, on: Key("h"), &$0.context, &$0.replica)
+            $0.atomicCommands.proposer.propose(change, on: GrepvineKey("h"), $0.context, $0.replica)
         }
         other.node.endBatch()
         _ = cluster.exchange()

@@ -11,8 +11,8 @@ struct ReplyCacheTests {
     private static let node = NodeID(high: 1, low: 2)
     private static let retention = Duration.seconds(10)
 
-    private static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: clock), origin: 3)
+    private static func version(_ clock: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: 3)
     }
 
     private static func id(_ number: UInt64) -> ForwardedCommandID {
@@ -87,26 +87,26 @@ struct ReplyCacheTests {
 
     @Test("an accept that finds only a newer plain write counts as held and overwritten (C3)")
     func overwritten() {
-        let (cluster, key) = (ThreeNodeCluster(), Key("k"))
+        let (cluster, key) = (ThreeNodeCluster(), GrepvineKey("k"))
         let ballot = cluster.nodes[0].node.withReplica { replica, context in
             let ballot = context.clock.nextBallot(at: context.now.wall)
             _ = key.bytes.withUnsafeBytes {
                 replica.handlePrepare(
-                    PaxosPrepareMessage(ballot), on: $0, Partition(of: key), &context)
+                    PaxosPrepareMessage(ballot), on: $0, Partition(of: key), context)
             }
             return ballot
         }
         cluster.advance(.milliseconds(600))
         let reply = cluster.nodes[0].node.withReplica { replica, context in
             let newer = Record(key: key, version: context.clock.next(at: context.now.wall))
-            let plain = replica.merge(newer.encoded(), expected: nil, &context)
+            let plain = replica.merge(newer.encoded(), expected: nil, context)
             #expect(plain == .accepted)
             var replies = ByteWriter()
             ForwardedReplyCodec.write([1], to: Self.id(1), in: &replies)
             let body = WriteMessage(expected: nil, ballot: ballot).encoded(
                 with: Record(key: key, version: ballot).encoded(), replies: replies.bytes)
             return body.withUnsafeBytes {
-                replica.replicaWrite($0, epoch: context.epoch, maxValueSize: .max, &context)
+                replica.replicaWrite($0, epoch: context.epoch, maxValueSize: .max, context)
             }
         }
         #expect(reply == .accepted)

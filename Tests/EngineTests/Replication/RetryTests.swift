@@ -8,8 +8,8 @@ import Testing
 @Suite("Retrying an indefinite write under its original version (W4)")
 struct RetryTests {
     private let test = TestNode()
-    private var version: Version {
-        Version(clock: HybridTimestamp(TestNode.start), origin: 77)
+    private var version: GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 77)
     }
 
     private func send(_ request: Request) -> Response? {
@@ -21,16 +21,16 @@ struct RetryTests {
     }
 
     private func set(
-        _ value: [UInt8], _ expiration: Expiration = .never, retrying: Version?
+        _ value: [UInt8], _ expiration: GrepvineExpiration = .never, retrying: GrepvineVersion?
     ) -> Response? {
         send(.set("k", value: value, .bytes, expiration, .quorum, retrying: retrying))
     }
 
-    private func failureIn(_ response: Response?) -> Failure? {
+    private func failureIn(_ response: Response?) -> GrepvineFailure? {
         if case .failure(let failure)? = response { failure } else { nil }
     }
 
-    private func stored() -> (value: [UInt8], version: Version)? {
+    private func stored() -> (value: [UInt8], version: GrepvineVersion)? {
         guard case .entry(let entry?)? = send(.get("k", .quorum)) else { return nil }
         return (entry.value, entry.version)
     }
@@ -72,7 +72,8 @@ struct RetryTests {
     @Test("a write that gets a later version has its expiry moved accordingly (W2)")
     func ttlAfterNewVersion() {
         // The stored record comes from a clock that is slightly ahead.
-        let ahead = Version(clock: HybridTimestamp(TestNode.start + .milliseconds(400)), origin: 9)
+        let ahead = GrepvineVersion(
+            clock: HybridTimestamp(TestNode.start + .milliseconds(400)), origin: 9)
         let record = Record(key: "k", version: ahead, value: [1])
         _ = test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
         _ = set([2], .after(.seconds(5)), retrying: nil)
@@ -122,7 +123,7 @@ struct RetryTests {
         }
         #expect(stored() == nil)
         // The tombstone supersedes older versions.
-        let older = Version(clock: HybridTimestamp(TestNode.start), origin: 1)
+        let older = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 1)
         #expect(failureIn(set([1], retrying: older))?.code == .conflict)
     }
 
@@ -138,7 +139,8 @@ struct RetryTests {
 
     @Test("a retry with a future version or KEEPTTL is rejected and nothing is written")
     func rejections() throws {
-        let ahead = Version(clock: HybridTimestamp(TestNode.start + .seconds(60)), origin: 7)
+        let ahead = GrepvineVersion(
+            clock: HybridTimestamp(TestNode.start + .seconds(60)), origin: 7)
         for response in [set([1], retrying: ahead), set([1], .keep, retrying: version)] {
             #expect(try #require(failureIn(response)).code == .badRequest)
             #expect(stored() == nil)

@@ -8,8 +8,8 @@ struct SkippedVersionsTests {
     private let key = KeyHash(bits: 1)
     private let other = KeyHash(bits: 2)
 
-    private func version(_ time: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: time), origin: 0)
+    private func version(_ time: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: time), origin: 0)
     }
 
     @Test("only versions of the round's key between its base and its ballot were skipped")

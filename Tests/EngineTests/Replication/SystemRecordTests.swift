@@ -38,14 +38,17 @@ struct SystemRecordTests {
         return responses.sorted { $0.number < $1.number }.map(\.response)
     }
 
-    private func read(_ cluster: ThreeNodeCluster, at node: Int = 0) throws -> Entry? {
+    private func read(_ cluster: ThreeNodeCluster, at node: Int = 0) throws -> GrepvineEntry? {
         let response = send([(.systemRecord(.read(name: "a")), node)], to: cluster).first
-        guard case .entry(let entry) = response else { throw Failure(.badRequest, "no entry") }
+        guard case .entry(let entry) = response else {
+            throw GrepvineFailure(.badRequest, "no entry")
+        }
         return entry
     }
 
     private func writing(
-        _ text: String?, if version: Version? = nil, ttl: Duration? = nil, usesReserve: Bool = false
+        _ text: String?, if version: GrepvineVersion? = nil, ttl: Duration? = nil,
+        usesReserve: Bool = false
     ) -> Request {
         .systemRecord(
             .write(
@@ -53,14 +56,14 @@ struct SystemRecordTests {
                 usesReserve: usesReserve))
     }
 
-    private func codes(_ responses: [Response]) -> [Failure.Code?] {
+    private func codes(_ responses: [Response]) -> [GrepvineFailure.Code?] {
         responses.map { if case .failure(let failure) = $0 { failure.code } else { nil } }
     }
 
     @Test("one of three concurrent writes wins, and its receipt has the version that reads return")
     func compareAndSet() throws {
         let cluster = try Self.cluster()
-        var version: Version?
+        var version: GrepvineVersion?
         for round in 1...3 {
             let responses = send(
                 (0..<3).map { (writing("\(round)-\($0)", if: version), $0) }, to: cluster)
@@ -68,7 +71,7 @@ struct SystemRecordTests {
             let winner = try #require(codes(responses).firstIndex(of: nil))
             let entry = try #require(try read(cluster, at: round % 3))
             #expect(entry.value == Array("\(round)-\(winner)".utf8))
-            let receipt = WriteReceipt(version: entry.version, acks: 2, owners: 3)
+            let receipt = GrepvineWriteReceipt(version: entry.version, acks: 2, owners: 3)
             #expect(responses[winner] == .written(receipt))
             version = entry.version
         }

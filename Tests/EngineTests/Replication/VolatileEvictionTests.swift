@@ -61,18 +61,18 @@ struct VolatileEvictionTests {
     private func displace(in cluster: ThreeNodeCluster) {
         let value = String(repeating: "x", count: 4000)
         for key in 0..<930 { _ = cluster.call([["SET", "k\(key)", value]]) }
-        let isEvicted = cluster.nodes[0].node.store.find(Key("key"))?.isTombstone
+        let isEvicted = cluster.nodes[0].node.store.find(GrepvineKey("key"))?.isTombstone
         #expect(isEvicted == true)
     }
 
     @Test("an eviction loses against an earlier write that only one replica holds (E1)")
     func writeAtOne() throws {
         let cluster = makeCluster()
-        let version = cluster.nodes[2].node.store.find(Key("key"))?.version
+        let version = cluster.nodes[2].node.store.find(GrepvineKey("key"))?.version
         let record = Record(
-            key: Key("key"), version: try #require(version).successor(salt: 0),
+            key: GrepvineKey("key"), version: try #require(version).successor(salt: 0),
             value: Array("kept".utf8))
-        _ = merge(record, into: &cluster.nodes[2].node)
+        _ = merge(record, into: cluster.nodes[2].node)
         displace(in: cluster)
         cluster.isolated = [1]
         var reply = cluster.call([["GET", "key"]]).reply
@@ -82,7 +82,7 @@ struct VolatileEvictionTests {
 
     @Test("read repair spreads an eviction below the purge horizon, whose notice was lost (R2)")
     func readRepair() throws {
-        let (cluster, key) = (makeCluster(), Key("key"))
+        let (cluster, key) = (makeCluster(), GrepvineKey("key"))
         cluster.run(for: .milliseconds(300))
         let (now, partition) = (cluster.nodes[0].now.wall, Partition(of: key))
         let limit = HybridTimestamp(now + .milliseconds(-100))
@@ -90,7 +90,7 @@ struct VolatileEvictionTests {
         let version = cluster.nodes[0].node.store.find(key)?.version.afterEviction
         var tombstone = Record.tombstone(key, try #require(version))
         tombstone.expiry = now
-        _ = merge(tombstone, into: &cluster.nodes[0].node)
+        _ = merge(tombstone, into: cluster.nodes[0].node)
         #expect(cluster.call([["GET", "key"]]).reply == "$-1\r\n")
         let kept = cluster.nodes.filter { test in
             guard let record = test.node.store.find(key) else { return false }
@@ -98,17 +98,17 @@ struct VolatileEvictionTests {
         }
         #expect(kept.count >= 2)
         tombstone.expiry = nil
-        let reply = merge(tombstone, into: &cluster.nodes[0].node)
+        let reply = merge(tombstone, into: cluster.nodes[0].node)
         #expect(reply == .accepted)
     }
 
-    private func merge(_ record: Record, into node: inout Node) -> WriteCoordinator.Reply {
-        node.replica.merge(record.encoded(), expected: nil, &node.context)
+    private func merge(_ record: Record, into node: Node) -> WriteCoordinator.Reply {
+        node.replica.merge(record.encoded(), expected: nil, node.context)
     }
 
     @Test("all owners follow the eviction of a value below the purge horizon, and keep it (T4)")
     func belowHorizon() {
-        let (cluster, partition) = (makeCluster(), Partition(of: Key("key")))
+        let (cluster, partition) = (makeCluster(), Partition(of: GrepvineKey("key")))
         cluster.run(for: .milliseconds(300))
         let limit = HybridTimestamp(cluster.nodes[0].now.wall + .milliseconds(-100))
         for test in cluster.nodes {
@@ -117,7 +117,7 @@ struct VolatileEvictionTests {
         displace(in: cluster)
         for test in cluster.nodes {
             let purged = test.node.replica.purge(partition, upTo: limit)
-            let isEvicted = test.node.store.find(Key("key"))?.isTombstone
+            let isEvicted = test.node.store.find(GrepvineKey("key"))?.isTombstone
             let rejections = test.node.context.metrics.tombstoneGC.rejectedWrites
             #expect(purged == 0 && isEvicted == true && rejections == 0)
         }

@@ -46,7 +46,9 @@ struct WriteDeltaTests {
     }
 
     private static func expectEqualReplicas(_ cluster: ThreeNodeCluster) {
-        let digests = cluster.nodes.map { $0.node.store.digest(of: Partition(of: Key("k"))) }
+        let digests = cluster.nodes.map {
+            $0.node.store.digest(of: Partition(of: GrepvineKey("k")))
+        }
         #expect(digests[0] == digests[1] && digests[1] == digests[2])
         #expect(Set((0..<3).map { cluster.value(of: "k", at: $0) }).count == 1)
     }
@@ -92,7 +94,8 @@ struct WriteDeltaTests {
             until: proposer.now.instant + .seconds(5))
         cluster.isolated = [0]
         proposer.change {
-            $0.atomicCommands.proposer.propose(command, on: Key("k"), &$0.context, &$0.replica)
+            $0.atomicCommands.proposer.propose(
+                command, on: GrepvineKey("k"), $0.context, $0.replica)
         }
         proposer.node.endBatch()
         _ = cluster.exchange()
@@ -107,7 +110,8 @@ struct WriteDeltaTests {
     }
 
     private static let base = Record(
-        key: Key("k"), version: Version(clock: HybridTimestamp(rawValue: 5 << 16), origin: 1),
+        key: GrepvineKey("k"),
+        version: GrepvineVersion(clock: HybridTimestamp(rawValue: 5 << 16), origin: 1),
         value: Array(0..<200))
 
     private static func withView<Result>(_ record: Record, _ body: (RecordView) -> Result) -> Result
@@ -141,7 +145,7 @@ struct WriteDeltaTests {
     func wrongBase() throws {
         var (record, newer, damaged) = (Self.base, Self.base, Self.base)
         record.value.insert(7, at: 90)
-        newer.version = Version(clock: newer.version.clock, origin: 2)
+        newer.version = GrepvineVersion(clock: newer.version.clock, origin: 2)
         damaged.value[9] = 0
         let item = try #require(Self.item(record))
         #expect(Self.rebuilt(item, from: Self.base) == record.encoded())

@@ -168,12 +168,12 @@ struct FullNodeRemovalTests {
 
 extension TransactionWrites {
     /// The writes of a transaction that creates strings of `size` bytes.
-    init(creating keys: [Key], size: Int) {
+    init(creating keys: [GrepvineKey], size: Int) {
         var run = RunningTransaction(
             request: RequestID(session: 1, number: 0),
             members: [TransactionGroup.Member(Transaction(.commands([])), keys: keys, of: 1)],
             size: 0, isBlind: true, deadline: .distantFuture, isProbing: false)
-        var changes: [Key: StoredValue?] = [:]
+        var changes: [GrepvineKey: StoredValue?] = [:]
         for key in keys {
             run.ballots[key] = .zero
             changes[key] = StoredValue([UInt8](repeating: 0, count: size))

@@ -20,7 +20,7 @@ struct JobWorkerTests {
         switch try (client ?? node.admin).call(.job(request)) {
         case .job(let report): return report
         case .failure(let failure): throw failure
-        case let other: throw Failure(.badRequest, "unexpected response \(other)")
+        case let other: throw GrepvineFailure(.badRequest, "unexpected response \(other)")
         }
     }
 
@@ -51,7 +51,7 @@ struct JobWorkerTests {
         node.test.node.store.snapshot().reduce(0) { $0 + $1.bytes.ranges(of: "ada@".utf8).count }
     }
 
-    private func set(_ key: Key, _ text: String) throws {
+    private func set(_ key: GrepvineKey, _ text: String) throws {
         _ = try node.admin.call(.set(key, value: Array(text.utf8), .text, .never, nil))
     }
 
@@ -79,10 +79,10 @@ struct JobWorkerTests {
     func race() throws {
         var query = GrepQuery("needle")
         query.keyPrefix = Array("team/".utf8)
-        for index in 0..<200 { try set(Key("team/\(index)"), "needle") }
+        for index in 0..<200 { try set(GrepvineKey("team/\(index)"), "needle") }
         _ = try report(.create(.grep(GrepJob(query, .delete)), id: "j"))
         // The next wake-up takes the hits and sends the commands.
-        func waitingHit() -> Key? {
+        func waitingHit() -> GrepvineKey? {
             for case (_, let response?) in node.test.node.context.replies.components[.job] {
                 if case .hits(let batch) = response, let hit = batch.hits.first { return hit.key }
             }
@@ -106,14 +106,14 @@ struct JobWorkerTests {
             "e/plain": "needle", "e/needle": "hay", "e/zlib": EncodedSample.zlib,
             "e/xz": EncodedSample.xz,
         ]
-        for (key, value) in values { try set(Key(key), value) }
+        for (key, value) in values { try set(GrepvineKey(key), value) }
         var query = GrepQuery(target == .unreadableValues ? "" : "needle")
         (query.target, query.keyPrefix) = (target, Array("e/".utf8))
         _ = try report(.create(.grep(GrepJob(query, .delete)), id: "j"))
         let job = try finish()
         #expect(job.state == .completed && job.repeatedParts == 0)
         #expect(job.counts.unreadable == (target == .values ? 1 : 0))
-        let deleted = try values.keys.filter { try node.text(of: Key($0)) == nil }
+        let deleted = try values.keys.filter { try node.text(of: GrepvineKey($0)) == nil }
         #expect(deleted.sorted() == expected)
     }
 
@@ -172,7 +172,7 @@ struct JobWorkerTests {
     func incompleteSearch() throws {
         // The limit is checked between slices of a scan, so one partition needs several.
         let hay = String(repeating: "hay\n", count: 10_000)
-        for index in 0..<40 { try set(Key("{a}\(index)"), hay) }
+        for index in 0..<40 { try set(GrepvineKey("{a}\(index)"), hay) }
         node.test.node.context.configuration.limits.maxSearchBytes = 1
         _ = try report(creation())
         var rounds = 0
@@ -196,7 +196,9 @@ struct JobWorkerTests {
         let client = try node.client(Self.team + ["%R~shared/*"])
         _ = try report(creation(), by: client)
         #expect(try finish().counts == JobCounts(applied: 1, rejected: 1))
-        let left = try ["team/a", "shared/a", "other/a"].map { try node.text(of: Key($0)) != nil }
+        let left = try ["team/a", "shared/a", "other/a"].map {
+            try node.text(of: GrepvineKey($0)) != nil
+        }
         #expect(left == [false, true, true])
         for rules in [Role.read.rules(), Self.team + ["-del"], Self.team + ["-grep"]] {
             #expect(try node.client(rules).failure(of: .job(creation())) == .permissionDenied)
@@ -292,7 +294,7 @@ struct JobWorkerTests {
         try run { node.test.node.jobs.unfinished == ["j"] }
         var isRemoved = false
         node.test.change { node in
-            node.jobs.updateRecord(JobIndex.recordName, &node.context) {
+            node.jobs.updateRecord(JobIndex.recordName, node.context) {
                 (index: inout JobIndex?, _) in
                 index = nil
             } then: { _, _, _ in

@@ -11,7 +11,7 @@ import Testing
 /// A client of the first node that reads with `trackedGet` and always has a poll outstanding.
 private final class PollingClient {
     let cluster: ThreeNodeCluster
-    private(set) var invalidated: [Key] = []
+    private(set) var invalidated: [GrepvineKey] = []
     private(set) var dropAllCount = 0
     /// The time at which the last batch says that the other keys were current.
     private(set) var currentAt = Instant.start
@@ -30,7 +30,7 @@ private final class PollingClient {
 
     /// Reads a key, and returns whether the connection holds it now.
     @discardableResult
-    func read(_ key: Key) -> Bool {
+    func read(_ key: GrepvineKey) -> Bool {
         lastRead = nil
         submit(.trackedGet(key))
         receive()
@@ -168,7 +168,7 @@ struct KeyTrackingTests {
     @Test("a full table invalidates its oldest keys (I4)")
     func fullTable() {
         let client = PollingClient { $0.limits.maxTrackingMemory = 1000 }
-        for key: Key in ["a", "b", "c", "d", "e"] { client.read(key) }
+        for key: GrepvineKey in ["a", "b", "c", "d", "e"] { client.read(key) }
         let count = client.cluster.nodes[0].node.trackedKeyCount
         #expect(client.invalidated == ["a", "b"] && count == 3)
     }
@@ -178,7 +178,7 @@ struct KeyTrackingTests {
         let cluster = ThreeNodeCluster()
         func read(on node: Int, by session: UInt64) -> Int {
             let (test, id) = (cluster.nodes[node], RequestID(session: session, number: 1))
-            let key = Key(String(repeating: "k", count: 100))
+            let key = GrepvineKey(String(repeating: "k", count: 100))
             test.node.handle(.request(.trackedGet(key), id, deadline: nil), at: test.now)
             _ = cluster.exchange()
             return cluster.nodes[2].node.holders.bytes
@@ -196,7 +196,7 @@ struct KeyTrackingTests {
     @Test("a change is announced if the quorum shrinks while its reports arrive")
     func shrinkingQuorum() {
         var reports = ChangeReports()
-        let version = Version(clock: HybridTimestamp(rawValue: 9), origin: 8)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 9), origin: 8)
         let announced = [3, 3, 2, 2].map { reports.add("k", version, isRemoval: false, needed: $0) }
         #expect(announced == [false, false, true, false])
     }
@@ -229,7 +229,7 @@ struct KeyTrackingTests {
         "many released keys are swept gradually, except one that the client has read again", .long)
     func sweep() {
         let client = PollingClient(owners: 2)
-        for number in 0..<1100 { client.read(Key("k\(number)")) }
+        for number in 0..<1100 { client.read(GrepvineKey("k\(number)")) }
         client.poll(after: 7)
         client.read("k0")
         client.write("SET k1 1")
@@ -246,7 +246,7 @@ struct KeyTrackingTests {
         test.node.context.peers.all[0].isConnected = false
         #expect(client.read("a"))
         test.node.context.peers.all[1].isConnected = false
-        let canConfirm = OwnerStreams.canConfirm(Partition(of: Key("b")), test.node.context)
+        let canConfirm = OwnerStreams.canConfirm(Partition(of: GrepvineKey("b")), test.node.context)
         #expect(!canConfirm)
     }
 
@@ -263,7 +263,7 @@ struct KeyTrackingTests {
 
     @Test("the messages of a stream are decoded as they were encoded, and rejected if cut short")
     func messages() {
-        let version = Version(clock: HybridTimestamp(rawValue: 9), origin: 8)
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 9), origin: 8)
         let key = VersionedKey(key: "k", state: KeyState(version: version, exists: true))
         var track = TrackMessage(stream: 1)
         (track.sequence, track.heartbeat, track.prefixes, track.keys) = (2, 3, [[], [7]], [key])

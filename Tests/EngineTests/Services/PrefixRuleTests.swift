@@ -12,7 +12,8 @@ struct PrefixRuleTests {
         cluster: "c", clusterID: NodeID(high: 9, low: 9),
         members: [
             Member(
-                id: NodeID(high: 1, low: 1), name: "n1", address: Address(host: "h", port: 1),
+                id: NodeID(high: 1, low: 1), name: "n1",
+                address: GrepvineAddress(host: "h", port: 1),
                 host: "h")
         ], replicas: 1, settings: ClusterSettings(flags: [NodeConfiguration().clusterValues]))
 
@@ -39,8 +40,8 @@ struct PrefixRuleTests {
         try set("logs/raw/", PrefixRule(lifetime: .unlimited, validation: .anyValue))
         try set("\u{e9}", PrefixRule(lifetime: .limited(.seconds(3))))
         let rules = PrefixRules(topology.settings)
-        #expect(rules.ttl(for: Key(key)) == seconds.map { .seconds($0) })
-        #expect(rules.schema(for: Key(key))?.text == schema)
+        #expect(rules.ttl(for: GrepvineKey(key)) == seconds.map { .seconds($0) })
+        #expect(rules.schema(for: GrepvineKey(key))?.text == schema)
     }
 
     @Test("a repeated change makes no new topology, and clients receive no rules")
@@ -49,7 +50,9 @@ struct PrefixRuleTests {
             let changes = [try set("a", rule), try set("a", rule)]
             #expect(changes == [true, false] && topology.settings.rules.isEmpty == (rule == nil))
             let sent = Response.topology(topology).withoutAccounts
-            guard case .topology(let visible) = sent else { throw Failure(.badRequest, "\(sent)") }
+            guard case .topology(let visible) = sent else {
+                throw GrepvineFailure(.badRequest, "\(sent)")
+            }
             #expect(visible.settings.rules.isEmpty)
         }
     }
@@ -64,7 +67,7 @@ struct PrefixRuleTests {
             ("a", PrefixRule(validation: .schema(#"{"not":{}}"#)), "invalid schema: /not"),
             ("a", large, "the limit is 256 rules"),
         ] {
-            let failure = #expect(throws: Failure.self) { try set(prefix, rule) }
+            let failure = #expect(throws: GrepvineFailure.self) { try set(prefix, rule) }
             #expect(failure?.message.contains(reason) == true)
         }
     }
@@ -73,7 +76,7 @@ struct PrefixRuleTests {
     func unsupported() throws {
         var settings = ClusterSettings()
         settings.rules = ["61": "\n{\"not\":false}", "62": "malformed"]
-        for key: Key in ["a", "b"] {
+        for key: GrepvineKey in ["a", "b"] {
             let schema = try #require(PrefixRules(settings).schema(for: key))
             #expect(throws: SchemaViolation.self) { try schema.apply(to: Array("{}".utf8)) }
         }

@@ -9,7 +9,9 @@ import Testing
 @Suite("Topology reports and the check before a stop")
 struct TopologyReportTests {
     private static func member(_ number: UInt64) -> Member {
-        Member(id: id(number), name: "n\(number)", address: Address(host: "h\(number)", port: 1))
+        Member(
+            id: id(number), name: "n\(number)",
+            address: GrepvineAddress(host: "h\(number)", port: 1))
     }
 
     private static func id(_ number: UInt64) -> NodeID { NodeID(high: number, low: 0) }
@@ -45,7 +47,7 @@ struct TopologyReportTests {
                 "1024 of the 1024 partitions would have too few owners for QUORUM: n2 is recovering"
             ])
         #expect(try view.reasonsNotToStop(["n2"]) == [])
-        #expect(throws: Failure.self) { try view.reasonsNotToStop(["n9"]) }
+        #expect(throws: GrepvineFailure.self) { try view.reasonsNotToStop(["n9"]) }
     }
 
     @Test("a member is not safe to stop if another one cannot vote in the council")
@@ -115,9 +117,11 @@ struct TopologyReportTests {
     func preview() throws {
         var view = Self.view(members: 4)
         #expect(try view.report(after: .leave(["n4"])).topology.remainingMoves >= 768)
-        #expect(throws: Failure.self) { try view.report(after: .leave(["n3", "n4"])) }
+        #expect(throws: GrepvineFailure.self) { try view.report(after: .leave(["n3", "n4"])) }
         view.reachable = [Self.id(3), Self.id(4)]
-        let failure = #expect(throws: Failure.self) { try view.report(after: .leave(["n4"])) }
+        let failure = #expect(throws: GrepvineFailure.self) {
+            try view.report(after: .leave(["n4"]))
+        }
         #expect(failure?.code == .unavailable)
     }
 

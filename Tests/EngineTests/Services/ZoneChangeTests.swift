@@ -11,7 +11,7 @@ struct ZoneChangeTests {
         zip(first..., layout).map { number, zone in
             Member(
                 id: NodeID(high: 7, low: UInt64(number)), name: "n\(number)",
-                address: Address(host: "h\(number)", port: 1), zone: String(zone))
+                address: GrepvineAddress(host: "h\(number)", port: 1), zone: String(zone))
         }
     }
 

@@ -15,22 +15,24 @@ struct HTTPBodyTests {
         var wantsBody = true
         var streamed: [UInt8] = []
 
-        mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer) {
+        mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
             wantsBody = call.parameter("hold") == nil || node.now.instant > call.started
         }
 
         mutating func receive(
-            body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
+            body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: Node,
             _ output: inout IOBuffer
         ) {
             #expect(wantsBody && body.count <= 64 << 10)
             streamed += body
         }
 
-        func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        func endBody(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
             throws(HTTPProblem)
         {
-            if call.parameter("late") != nil { throw HTTPProblem(Failure(.timedOut, "late")) }
+            if call.parameter("late") != nil {
+                throw HTTPProblem(GrepvineFailure(.timedOut, "late"))
+            }
             call.respond(200, body: call.body + streamed, &output)
         }
     }

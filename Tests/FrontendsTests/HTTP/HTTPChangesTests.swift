@@ -33,7 +33,7 @@ private final class StreamReader {
 
     /// Stores a value. The effects stay in the node until the next `wait`.
     func set(_ key: String, _ value: String) {
-        let request = Request.set(Key(key), value: Array(value.utf8), .text, .never, nil)
+        let request = Request.set(GrepvineKey(key), value: Array(value.utf8), .text, .never, nil)
         let id = RequestID(session: 99, number: http.test.node.context.nextID())
         http.test.node.handle(.request(request, id, deadline: nil), at: http.test.now)
     }
@@ -223,10 +223,10 @@ struct HTTPChangesTests {
         let client = try SecureTestNode().client(Self.team + ["maxrps=1"])
         var query = ChangeQuery()
         query.start = .existing
-        var (request, keys) = (Request.changes(query), [Key]())
+        var (request, keys) = (Request.changes(query), [GrepvineKey]())
         for _ in 0..<4 {
             guard case .changes(let batch) = try client.call(request) else {
-                throw Failure(.badRequest, "no batch")
+                throw GrepvineFailure(.badRequest, "no batch")
             }
             for case .change(let change) in batch.events { keys.append(change.key) }
             request = .changesNext(stream: batch.stream)

@@ -59,8 +59,9 @@ final class IngestFixture {
     }
 
     /// Returns the record of a key in the local store of a node.
-    func stored(_ key: Key, at index: Int = 0) -> (text: String, type: ContentType, end: WallTime?)?
-    {
+    func stored(_ key: GrepvineKey, at index: Int = 0) -> (
+        text: String, type: GrepvineContentType, end: GrepvineTime?
+    )? {
         key.bytes.withUnsafeBytes { bytes in
             let hash = nodes[index].node.store.hash(of: bytes, partition: Partition(of: key))
             return nodes[index].node.store.find(bytes, hash)?.record

@@ -71,7 +71,7 @@ struct HTTPJobTests {
         .long,
         arguments: [#""prefix":"team/""#, #""glob":"team*""#, #""glob":"!other*""#])
     func database(selection: String) throws {
-        let keys: [Key] = ["team/a", "@db1/team/a", "@db1/other/a", "@db2/team/a"]
+        let keys: [GrepvineKey] = ["team/a", "@db1/team/a", "@db1/other/a", "@db2/team/a"]
         for key in keys {
             _ = try node.admin.call(.set(key, value: Array("needle".utf8), .text, .never, nil))
         }

@@ -54,11 +54,11 @@ struct HTTPKeyClusterTests {
         http.call("PUT /v1/keys/k?consistency=all", body: "old")
         let future = HybridTimestamp(http.cluster.nodes[0].now.wall + .milliseconds(400))
         var token = SessionToken()
-        token.record(Version(clock: future, origin: 2), of: "k")
+        token.record(GrepvineVersion(clock: future, origin: 2), of: "k")
         let session = ["Grepvine-Session: " + token.text]
         #expect(http.call(Self.weakRead, session).status == 503)
         let tag = try #require(http.call("PUT /v1/keys/k", session, body: "new")[header: "etag"])
-        #expect(try #require(Version(tag.dropFirst().dropLast())).clock < future)
+        #expect(try #require(GrepvineVersion(tag.dropFirst().dropLast())).clock < future)
         #expect(http.call("GET /v1/keys/k", at: 1).body == "new")
     }
 

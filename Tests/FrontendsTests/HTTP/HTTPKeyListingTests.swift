@@ -35,7 +35,9 @@ struct HTTPKeyListingTests {
     }
 
     private static func members(of value: JSONValue) throws -> [JSONValue.Member] {
-        guard case .object(let members) = value else { throw Failure(.badRequest, "\(value)") }
+        guard case .object(let members) = value else {
+            throw GrepvineFailure(.badRequest, "\(value)")
+        }
         return members
     }
 

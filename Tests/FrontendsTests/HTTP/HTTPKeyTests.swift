@@ -42,12 +42,12 @@ struct HTTPKeyTests {
     @Test(
         "a media type comes back as JSON, plain text or bytes, also after a conditional write",
         arguments: [
-            ("application/json", ContentType.json), ("Application/LD+JSON; a=b", .json),
+            ("application/json", GrepvineContentType.json), ("Application/LD+JSON; a=b", .json),
             ("text/html; charset=\"UTF-8\"", .text), ("image/svg+xml", .text),
             ("application/x-ndjson", .text), ("text/plain; charset=latin1", .bytes),
             ("image/png", .bytes), ("application/x-www-form-urlencoded", .bytes), ("", .bytes),
         ])
-    func mediaTypes(sent: String, stored: ContentType) {
+    func mediaTypes(sent: String, stored: GrepvineContentType) {
         http.call("PUT /v1/keys/a", ["Content-Type: " + sent], body: "[1]")
         http.call("PUT /v1/keys/b", ["Content-Type: " + sent, "If-None-Match: *"], body: "[1]")
         for response in [http.get("/v1/keys/a"), http.get("/v1/keys/b")] {
@@ -105,7 +105,8 @@ struct HTTPKeyTests {
         #expect(ttl() == "9000ms")
         http.call("PUT /v1/keys/k", ["If-Match: *"], body: "edited")
         #expect(ttl() == "9000ms")
-        #expect(http.get("/v1/keys/k")[header: "content-type"] == ContentType.text.mediaType)
+        #expect(
+            http.get("/v1/keys/k")[header: "content-type"] == GrepvineContentType.text.mediaType)
         http.call("PUT /v1/keys/k?ttl=keep", body: "kept")
         #expect(ttl() == "9000ms")
         http.call("PUT /v1/keys/k?ttl=never", ["If-Match: *"])

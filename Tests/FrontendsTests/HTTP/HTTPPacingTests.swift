@@ -40,10 +40,10 @@ struct HTTPPacingTests {
         var output = IOBuffer()
         let request = IngestFixture.request("", "{\"a\":1}\n{}")
         input.append(Array(request.dropLast(3)))
-        session.receive(&input, node: &test.node, output: &output)
+        session.receive(&input, node: test.node, output: &output)
         #expect(session.awaitsClient && !session.hasYielded)
         input.append(Array("\n".utf8))
-        session.receive(&input, node: &test.node, output: &output)
+        session.receive(&input, node: test.node, output: &output)
         #expect(session.hasYielded)
     }
 }

@@ -20,7 +20,7 @@ struct HTTPSessionTests {
             head.hasPrefix("HTTP/1.1 200 OK\r\n") && head.hasSuffix("content-length: 3\r\n\r\n"))
         let waiting = TestHTTPClient(
             TestNode {
-                $0.seeds = [Address(host: "127.0.0.1", port: 1)]
+                $0.seeds = [GrepvineAddress(host: "127.0.0.1", port: 1)]
                 $0.expectedNodes = 3
             })
         #expect(waiting.get("/livez").status == 200)

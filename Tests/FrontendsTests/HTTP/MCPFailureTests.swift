@@ -9,10 +9,11 @@ import Testing
 
 @Suite("MCP tools under concurrency and failures")
 struct MCPFailureTests {
-    private static let version = Version(clock: HybridTimestamp(rawValue: 1), origin: 2)
+    private static let version = GrepvineVersion(clock: HybridTimestamp(rawValue: 1), origin: 2)
     private static let edit = #""key":"k","old_text":"a","new_text":"b""#
     private static let document = Response.entry(
-        Entry(value: [97], contentType: .text, version: version, expiry: nil, mayBeStale: false))
+        GrepvineEntry(
+            value: [97], contentType: .text, version: version, expiry: nil, mayBeStale: false))
 
     /// Answers the requests of a call with `responses`, which must be exactly enough.
     private static func run(_ tool: String, _ arguments: String, _ responses: [Response]) throws
@@ -20,16 +21,18 @@ struct MCPFailureTests {
     {
         let message = Array(TestMCPResult.message(tool, arguments).utf8)
         guard case .call(var call) = MCPServer(allowsWrites: true).receive(message) else {
-            throw Failure(.badRequest, "no call")
+            throw GrepvineFailure(.badRequest, "no call")
         }
         let now = TestNode().now.instant
         var (step, requests) = (call.start(at: now), [Request]())
         for response in responses {
-            guard case .send(let request) = step else { throw Failure(.badRequest, "too early") }
+            guard case .send(let request) = step else {
+                throw GrepvineFailure(.badRequest, "too early")
+            }
             requests.append(request)
             step = call.receive(response, at: now)
         }
-        guard case .reply(let reply) = step else { throw Failure(.badRequest, "no reply") }
+        guard case .reply(let reply) = step else { throw GrepvineFailure(.badRequest, "no reply") }
         return (try TestMCPResult(reply), requests)
     }
 
@@ -58,7 +61,7 @@ struct MCPFailureTests {
 
     @Test("an edit with an unknown outcome says so, and is not repeated")
     func unknownOutcome() throws {
-        let lost = Response.failure(Failure(.disconnected, "closed", isDefinite: false))
+        let lost = Response.failure(GrepvineFailure(.disconnected, "closed", isDefinite: false))
         let rule = Response.prefixRule(PrefixRule())
         let during = try Self.run("edit", Self.edit, [rule, Self.document, lost]).result
         #expect(during.error == "disconnected" && during.text.contains("may have been applied"))
@@ -92,10 +95,13 @@ struct MCPFailureTests {
         let (result, requests) = try Self.run(
             "grep", #""pattern":"a","output":"keys""#,
             [
-                .hits(GrepBatch(stream: 1, hits: hits)), .failure(Failure(.disconnected, "closed")),
+                .hits(GrepBatch(stream: 1, hits: hits)),
+                .failure(GrepvineFailure(.disconnected, "closed")),
                 .hits(GrepBatch(stream: 2, hits: hits, summary: summary)),
             ])
-        guard case .grep(let query) = requests[2] else { throw Failure(.badRequest, "no grep") }
+        guard case .grep(let query) = requests[2] else {
+            throw GrepvineFailure(.badRequest, "no grep")
+        }
         #expect(query.consistency == .quorum && result.keys("documents") == ["k"])
         #expect(!result.isComplete && result.text.hasPrefix("complete: false, missing: 3,"))
     }

@@ -151,7 +151,9 @@ struct MCPToolTests {
             }
         }
         let edit = try TextEdit(old: [0], new: Array(repeating: 1, count: 5000), replacesAll: true)
-        #expect(throws: Failure.self) { try edit.applied(to: Array(repeating: 0, count: 5000)) }
+        #expect(throws: GrepvineFailure.self) {
+            try edit.applied(to: Array(repeating: 0, count: 5000))
+        }
     }
 
     @Test("writes and edits obey the schema and the lifetime of the prefix")

@@ -22,11 +22,11 @@ struct RecordQueryTests {
     @Test("an absolute time needs a zone and a valid date")
     func times() {
         for text in ["2024-02-29T23:30:05.6Z", "2024-03-01 01:00:05.60099+01:30"] {
-            #expect(WallTime(rfc3339: text)?.rfc3339 == "2024-02-29T23:30:05.600Z")
+            #expect(GrepvineTime(rfc3339: text)?.rfc3339 == "2024-02-29T23:30:05.600Z")
         }
-        #expect(WallTime(rfc3339: "1969-12-31t23:00:00-01:00")?.milliseconds == 0)
+        #expect(GrepvineTime(rfc3339: "1969-12-31t23:00:00-01:00")?.milliseconds == 0)
         for text in ["", "2024-02-29T23:30:05", "2023-02-29T00:00:00Z", "2024-01-01T00:00:00.Z"] {
-            #expect(WallTime(rfc3339: text) == nil)
+            #expect(GrepvineTime(rfc3339: text) == nil)
         }
     }
 

@@ -135,7 +135,7 @@ struct FaultFilterTests {
             var filter = Self.makeFilter(change)
             let now = filter.filter(
                 datagram: [1, 2], Self.peer, .incoming,
-                on: .incomingDatagram(from: Address(host: "a", port: 1)), now: Self.start)
+                on: .incomingDatagram(from: GrepvineAddress(host: "a", port: 1)), now: Self.start)
             return (now, filter.counts.heldBytes / 2)
         }
         #expect(times { _ in } == (1, 0))

@@ -6,16 +6,16 @@ import Testing
 
 @Suite("Secret keys and the cipher")
 struct CipherTests {
-    private static let key = SecretKey(UInt8(0)..<32)
+    private static let key = GrepvineSecretKey(UInt8(0)..<32)
     private static let base64 = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 
     @Test("a key parses from 44 base64 or 64 hex characters and never prints its secret")
     func texts() throws {
         let key = try #require(Self.key)
-        #expect(SecretKey(text: Self.base64) == key)
+        #expect(GrepvineSecretKey(text: Self.base64) == key)
         let digits = (0..<32).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-        #expect(SecretKey(text: digits) == key)
-        #expect(SecretKey(text: digits.uppercased()) == key)
+        #expect(GrepvineSecretKey(text: digits) == key)
+        #expect(GrepvineSecretKey(text: digits.uppercased()) == key)
         #expect("\(key)" == "key \(key.id)")
         for text in [
             "", "AAEC", String(Self.base64.dropLast()), Self.base64 + "=", digits + "00",
@@ -23,15 +23,15 @@ struct CipherTests {
             "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8A",
             String(repeating: "xy", count: 32), "!" + Self.base64.dropFirst(),
         ] {
-            #expect(SecretKey(text: text) == nil, "\(text)")
+            #expect(GrepvineSecretKey(text: text) == nil, "\(text)")
         }
     }
 
     @Test("different keys have different IDs, and random keys differ")
     func keyIDs() throws {
         let key = try #require(Self.key)
-        #expect(key.id != SecretKey(UInt8(1)..<33)?.id)
-        #expect(SecretKey.random() != SecretKey.random())
+        #expect(key.id != GrepvineSecretKey(UInt8(1)..<33)?.id)
+        #expect(GrepvineSecretKey.random() != GrepvineSecretKey.random())
     }
 
     @Test("the cipher matches an independent AES-256-GCM test vector")
@@ -76,7 +76,7 @@ struct CipherTests {
 
 @Suite("Keyring envelopes")
 struct KeyringEnvelopeTests {
-    private static let keys = (0..<3).map { SecretKey([UInt8](repeating: $0, count: 32))! }
+    private static let keys = (0..<3).map { GrepvineSecretKey([UInt8](repeating: $0, count: 32))! }
     private static func cipher(_ key: Int) -> AuthenticatedCipher { AuthenticatedCipher(keys[key]) }
     private static let base = KeyringMetadata.Version(number: 8, tag: 9)
 

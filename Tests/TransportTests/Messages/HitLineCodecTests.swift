@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Encoding of a hit's lines")
 struct HitLineCodecTests {
-    private static func line(_ generator: inout SeededGenerator) -> DocumentHit.Line {
+    private static func line(_ generator: inout SeededGenerator) -> GrepHit.Line {
         let length = [0, 1, 5, 127, 128, 400].randomElement(using: &generator)!
         var (matches, end) = ([Range<Int>](), 0)
         while matches.count < 3, Bool.random(using: &generator), end < length {
@@ -14,7 +14,7 @@ struct HitLineCodecTests {
             end = Int.random(in: start...length, using: &generator)
             matches.append(start..<end)
         }
-        return DocumentHit.Line(
+        return GrepHit.Line(
             number: Int(
                 truncatingIfNeeded: generator.next()
                     >> UInt64.random(in: 16...63, using: &generator)
@@ -28,7 +28,7 @@ struct HitLineCodecTests {
             hasLineFeed: Bool.random(using: &generator))
     }
 
-    private static func lines(_ bytes: [UInt8]) -> [DocumentHit.Line]? {
+    private static func lines(_ bytes: [UInt8]) -> [GrepHit.Line]? {
         bytes.withUnsafeBytes { HitLineCodec.decode($0) }
     }
 
@@ -75,7 +75,7 @@ struct HitLineCodecTests {
     @Test("a line number or offset that could overflow a sum is rejected")
     func hugePosition() {
         for (number, offset) in [(Int.max, 0), (1, Int.max)] {
-            let line = DocumentHit.Line(
+            let line = GrepHit.Line(
                 number: number, offset: offset, text: [97], isMatch: true, matches: [0..<1])
             #expect(Self.lines(HitLineCodec.encode([line])) == nil)
         }
@@ -84,10 +84,10 @@ struct HitLineCodecTests {
     @Test("a million lines of one document fit into one response", .long)
     func long() throws {
         let lines = (1...1_000_000).map {
-            DocumentHit.Line(
+            GrepHit.Line(
                 number: $0, offset: $0 * 4, text: [97, 98, 99], isMatch: true, matches: [1..<2])
         }
-        let hit = DocumentHit(
+        let hit = GrepHit(
             key: "k", version: .zero, matchingLines: lines.count, matches: lines.count,
             lines: lines)
         let bytes = Response.hits(GrepBatch(stream: 1, hits: [hit])).encoded()

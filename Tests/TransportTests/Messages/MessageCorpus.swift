@@ -4,7 +4,7 @@ import GrepvineTransport
 /// Sample messages that cover every case, with each optional field both present and absent.
 enum MessageCorpus {
     static let id = NodeID(high: 0x0123_4567_89ab_cdef, low: .max)
-    static let version = Version(
+    static let version = GrepvineVersion(
         clock: HybridTimestamp(rawValue: 0x018f_0000_0000_0001), origin: 0xfeed_beef_0000_0001)
 
     static let hellos = [
@@ -33,7 +33,7 @@ enum MessageCorpus {
         let work = GrepJob(GrepQuery("a"), .expire(.seconds(1)), cutoff: version.clock)
         let file = ImportJob(name: "f", size: 15, fingerprint: "x", partSize: 10)
         return [JobSpecification.grep(work), .importFile(file)].map {
-            var job = Job(id: "j", $0, owner: owner, now: WallTime(milliseconds: 5))
+            var job = Job(id: "j", $0, owner: owner, now: GrepvineTime(milliseconds: 5))
             _ = job.claim(by: "n1", token: lease.token, now: job.createdAt)
             _ = job.record(progress, .release, under: lease, now: job.createdAt)
             return job
@@ -47,18 +47,19 @@ enum MessageCorpus {
         errors: [JobError(code: "c", message: "m")])
 
     static let requests: [Request] = [
-        .get("k", nil), .get(Key([0, 255]), .one), .get("k", .quorum),
-        .get("k", .all, atLeast: Version(clock: HybridTimestamp(rawValue: 9), origin: 8)),
+        .get("k", nil), .get(GrepvineKey([0, 255]), .one), .get("k", .quorum),
+        .get("k", .all, atLeast: GrepvineVersion(clock: HybridTimestamp(rawValue: 9), origin: 8)),
         .set("k", value: [], .bytes, .never, nil),
         .set("k", value: Array("text".utf8), .text, .keep, .quorum),
         .set(
-            Key([UInt8](repeating: 7, count: Key.maxLength)), value: [UInt8](0...255), .json,
-            .at(WallTime(milliseconds: -1)), .all),
+            GrepvineKey([UInt8](repeating: 7, count: GrepvineKey.maxLength)),
+            value: [UInt8](0...255), .json,
+            .at(GrepvineTime(milliseconds: -1)), .all),
         .set("k", value: [1], .bytes, .never, .all, retrying: version),
         .set("k", value: [1], .bytes, .after(.milliseconds(1500)), .quorum),
         .delete("{tag}k", nil), .delete("k", .one), .delete("k", .one, retrying: version),
         .expire("k", .after(.seconds(-1)), nil), .expire("k", .never, nil),
-        .expire("k", .at(WallTime(milliseconds: .max)), .all),
+        .expire("k", .at(GrepvineTime(milliseconds: .max)), .all),
         .grep(GrepQuery("foo|bar")), .grep(fullQuery), .grep(recentQuery),
         .grepNext(stream: .max), .grepCancel(stream: 0),
         .changes(ChangeQuery()), .changes(changeQuery(.existing)),
@@ -102,7 +103,7 @@ enum MessageCorpus {
 
     static let fullQuery: GrepQuery = {
         var query = GrepQuery("naïve")
-        (query.order, query.filter.before) = (.newestFirst, WallTime(milliseconds: 7))
+        (query.order, query.filter.before) = (.newestFirst, GrepvineTime(milliseconds: 7))
         query.options.isLiteral = true
         query.options.wholeWords = true
         query.renewsTimeout = true
@@ -116,10 +117,10 @@ enum MessageCorpus {
         query.binary = .report
         query.filter.globs = ["*.{c,h}", "!vendor/"]
         query.filter.contentType = .json
-        query.filter.notBefore = WallTime(milliseconds: 1_700_000_000_000)
+        query.filter.notBefore = GrepvineTime(milliseconds: 1_700_000_000_000)
         query.filter.jsonPath = "$.level == 'error'"
         query.cursor = "AbC-_"
-        query.atLeast = [.init("k", version), .init(Key([0, 255]), .zero)]
+        query.atLeast = [.init("k", version), .init(GrepvineKey([0, 255]), .zero)]
         return query
     }()
 
@@ -134,7 +135,7 @@ enum MessageCorpus {
     static let changeBatch: ChangeBatch = {
         let set = GrepvineChange(
             key: "k", version: version, kind: .set, contentType: .json,
-            expiry: WallTime(milliseconds: 9), value: [])
+            expiry: GrepvineTime(milliseconds: 9), value: [])
         var events: [ChangeEvent] = [
             .change(set), .hit(PackedHit(0, of: [hits[1]])), .flush(version), .endOfExisting,
         ]
@@ -166,8 +167,8 @@ enum MessageCorpus {
     }()
 
     static let failures = [
-        Failure(.unavailable, "2 of 3 owners are down: n1, n2"),
-        Failure(.timedOut, "no quorum", isDefinite: false, version: version, epoch: 3),
+        GrepvineFailure(.unavailable, "2 of 3 owners are down: n1, n2"),
+        GrepvineFailure(.timedOut, "no quorum", isDefinite: false, version: version, epoch: 3),
     ]
 
     static let responses: [Response] =
@@ -176,8 +177,8 @@ enum MessageCorpus {
             .tracked(nil), .tracked(entry(expiry: nil)),
             .invalidations(InvalidationBatch(sequence: 1, keys: ["k"], currentAt: .seconds(-1))),
             .invalidations(InvalidationBatch(sequence: 2, dropsAll: true, currentAt: .zero)),
-            .entry(entry(expiry: WallTime(milliseconds: 1_700_000_000_000))),
-            .written(WriteReceipt(version: version, acks: 2, owners: 3, existed: false)),
+            .entry(entry(expiry: GrepvineTime(milliseconds: 1_700_000_000_000))),
+            .written(GrepvineWriteReceipt(version: version, acks: 2, owners: 3, existed: false)),
             .hits(GrepBatch(stream: 1, hits: [], summary: nil)),
             .hits(GrepBatch(stream: 2, hits: HitList(hits), summary: summary)),
             .changes(changeBatch), .statistics(PrefixStatistics()), .statistics(statistics),
@@ -196,7 +197,7 @@ enum MessageCorpus {
             .settings([]), .keyring(keyrings), .repair(RepairReport()), .repair(repair),
             .topologyReport(topologyReport), .stopCheck(reasons: []), .stopCheck(reasons: ["no"]),
             .ingested(IngestResult(stored: 2, rejected: 1, errors: [ingestError])),
-            .job(JobReport(jobs: jobs, lease: lease, time: WallTime(milliseconds: 6))),
+            .job(JobReport(jobs: jobs, lease: lease, time: GrepvineTime(milliseconds: 6))),
             .chaos(ChaosReport()), .chaos(chaos), .access(AccessReport()),
             .settings([SettingReport(name: "replicas", value: "3", origin: "flag --replicas")]),
         ] + failures.map(Response.failure)
@@ -219,7 +220,7 @@ enum MessageCorpus {
                 .init(name: "n1", condition: .up, dataBytes: 7, receivedBytes: 8),
                 .init(name: "n2", condition: .dead, dataBytes: nil, receivedBytes: 0),
             ])
-        let address = Address(host: "h", port: 1)
+        let address = GrepvineAddress(host: "h", port: 1)
         report.waiting = [.init(name: "n3", address: address, admission: .manual, reason: "off")]
         (report.obstacles, report.partitionBytes) = (["n2 is dead"], 9)
         return report
@@ -280,9 +281,9 @@ enum MessageCorpus {
         return KeyringReport(ring: ring, nodes: nodes)
     }()
 
-    static let statuses = [MemberStatus.Liveness.alive, .suspect, .dead, .left].map { liveness in
-        var status = MemberStatus(
-            id: id, name: "n1", address: Address(host: "::1", port: 7000), respPort: 6379,
+    static let statuses = [GrepvineMember.Liveness.alive, .suspect, .dead, .left].map { liveness in
+        var status = GrepvineMember(
+            id: id, name: "n1", address: GrepvineAddress(host: "::1", port: 7000), respPort: 6379,
             httpPort: 0, zone: "a", liveness: liveness, incarnation: 3, bootEpoch: 9,
             ownedPartitions: 1024, recoveringPartitions: 1)
         status.accusers = liveness == .suspect ? 2 : 0
@@ -295,8 +296,8 @@ enum MessageCorpus {
     }
 
     static let hits = [
-        DocumentHit(key: "a", version: version, matchingLines: 2),
-        DocumentHit(
+        GrepHit(key: "a", version: version, matchingLines: 2),
+        GrepHit(
             key: "b", version: version, matchingLines: 1, matches: 3,
             lines: [
                 .init(number: 1, offset: 0, text: [], isMatch: false),
@@ -325,8 +326,8 @@ enum MessageCorpus {
         return summary
     }()
 
-    static func entry(expiry: WallTime?) -> Entry {
-        Entry(
+    static func entry(expiry: GrepvineTime?) -> GrepvineEntry {
+        GrepvineEntry(
             value: Array("value".utf8), contentType: .text, version: version, expiry: expiry,
             mayBeStale: expiry != nil)
     }
@@ -335,7 +336,7 @@ enum MessageCorpus {
         let members = (0..<count).map { index in
             Member(
                 id: NodeID(high: UInt64(index), low: 7), name: "n\(index)",
-                address: Address(host: "10.0.0.\(index)", port: 7000), respPort: 6379,
+                address: GrepvineAddress(host: "10.0.0.\(index)", port: 7000), respPort: 6379,
                 httpPort: 8080, bootEpoch: 5, zone: "z\(index % 2)", host: "h\(index)",
                 weight: 100, state: index == 0 ? .leaving : .active)
         }

@@ -86,7 +86,7 @@ struct MessageHostilityTests {
         "a key is 1 to 65,535 bytes",
         arguments: [(0, false), (1, true), (65_535, true), (65_536, false)])
     func keyLength(count: Int, isAccepted: Bool) {
-        let bytes = Request.get(Key([UInt8](repeating: 1, count: count)), nil).encoded()
+        let bytes = Request.get(GrepvineKey([UInt8](repeating: 1, count: count)), nil).encoded()
         #expect((MessageKind.request.reencoded(bytes) != nil) == isAccepted)
     }
 
@@ -97,7 +97,7 @@ struct MessageHostilityTests {
         ])
     func versionLimit(count: Int, keyLength: Int, isAccepted: Bool) {
         var query = GrepQuery("x")
-        let key = Key([UInt8](repeating: 1, count: keyLength))
+        let key = GrepvineKey([UInt8](repeating: 1, count: keyLength))
         query.atLeast = Array(repeating: .init(key, MessageCorpus.version), count: count)
         let bytes = Request.grep(query).encoded()
         #expect((MessageKind.request.reencoded(bytes) != nil) == isAccepted)
@@ -108,7 +108,7 @@ struct MessageHostilityTests {
         var queries = [ChangeQuery](repeating: ChangeQuery(), count: 3)
         queries[0].maxBatchEvents = 0
         queries[1].maxBatchBytes = 0
-        queries[2].prefix = [UInt8](repeating: 1, count: Key.maxLength + 1)
+        queries[2].prefix = [UInt8](repeating: 1, count: GrepvineKey.maxLength + 1)
         for query in queries {
             #expect(MessageKind.request.reencoded(Request.changes(query).encoded()) == nil)
         }
@@ -145,7 +145,7 @@ private struct LineWriter: ~Copyable {
         writer.write(1)
         writer.writeArray(count: 1)
         writer.writeArray(count: 8)
-        writer.write(Key("k"))
+        writer.write(GrepvineKey("k"))
         writer.write(MessageCorpus.version)
         writer.write(1)
         writer.write(1)

@@ -32,7 +32,7 @@ struct MessageRoundTripTests {
     func failedIngest() throws {
         var result = IngestResult(stored: 2)
         result.unconfirmed = 3
-        result.failure = Failure(.overloaded, "the node is full")
+        result.failure = GrepvineFailure(.overloaded, "the node is full")
         let response = Response.ingested(result)
         let decoded = try response.encoded().withUnsafeBytes { try Response(decoding: $0) }
         #expect(decoded == response)

@@ -10,15 +10,15 @@ import Testing
 struct ReplicaMessageTests {
     static let records: [Record] = [
         Record(key: "k", version: version(1)),
-        Record(key: Key([0]), version: version(.max), value: [10]),
+        Record(key: GrepvineKey([0]), version: version(.max), value: [10]),
         Record(
-            key: "{tag}plant", version: version(77), expiry: WallTime(milliseconds: 9),
+            key: "{tag}plant", version: version(77), expiry: GrepvineTime(milliseconds: 9),
             contentType: .json, value: Array("{\"height\":7}".utf8)),
-        .tombstone(Key([UInt8](repeating: 7, count: 300)), version(5)),
+        .tombstone(GrepvineKey([UInt8](repeating: 7, count: 300)), version(5)),
     ]
 
-    static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridTimestamp(rawValue: clock), origin: clock ^ 99)
+    static func version(_ clock: UInt64) -> GrepvineVersion {
+        GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: clock ^ 99)
     }
 
     private func decoded(_ bytes: [UInt8]) -> Record? {
@@ -132,7 +132,7 @@ struct ReplicaMessageTests {
                 #expect(found.map { Array($0.key) } == [1, 2])
             }
         }
-        for key in [[], [UInt8](repeating: 1, count: Key.maxLength + 1)] as [[UInt8]] {
+        for key in [[], [UInt8](repeating: 1, count: GrepvineKey.maxLength + 1)] as [[UInt8]] {
             let body = ReadMessage.encoded(wantsValue: true, key: key)
             #expect(body.withUnsafeBytes { ReadMessage.decode($0) } == nil)
         }
@@ -141,19 +141,19 @@ struct ReplicaMessageTests {
     @Test("a missed-write report round-trips, and an invalid length is rejected")
     func missed() {
         let message = MissedWriteMessage(
-            owner: NodeID(high: 1, low: 2), version: Self.version(7), key: Key([7, 8, 9]))
+            owner: NodeID(high: 1, low: 2), version: Self.version(7), key: GrepvineKey([7, 8, 9]))
         let bytes = message.encoded()
         #expect(bytes.withUnsafeBytes { MissedWriteMessage(decoding: $0) } == message)
         for count in 0...32 {
             #expect(bytes[..<count].withUnsafeBytes { MissedWriteMessage(decoding: $0) } == nil)
         }
-        let long = bytes + [UInt8](repeating: 1, count: Key.maxLength)
+        let long = bytes + [UInt8](repeating: 1, count: GrepvineKey.maxLength)
         #expect(long.withUnsafeBytes { MissedWriteMessage(decoding: $0) } == nil)
     }
 
     @Test("every read reply round-trips, and a truncated one is rejected")
     func readReply() {
-        let now = WallTime(milliseconds: 5)
+        let now = GrepvineTime(milliseconds: 5)
         var replies: [ReplicaReadReply?] = [
             nil, .absent(), .absent(isRecovering: true),
             .evicted(upTo: HybridTimestamp(rawValue: 1 << 60)),
@@ -178,10 +178,10 @@ struct ReplicaMessageTests {
     @Test("a read reply that contradicts its record is rejected")
     func contradiction() {
         let record = Self.records[0]
-        var reply = ReplicaReadReply(record, at: WallTime(milliseconds: 0))
+        var reply = ReplicaReadReply(record, at: GrepvineTime(milliseconds: 0))
         reply.version = Self.version(2)
         #expect(readReply(ReadReplyMessage(reply).encoded()) == nil)
-        reply = ReplicaReadReply(record, at: WallTime(milliseconds: 0))
+        reply = ReplicaReadReply(record, at: GrepvineTime(milliseconds: 0))
         reply.state = .evicted
         #expect(readReply(ReadReplyMessage(reply).encoded()) == nil)
         reply.state = .tombstone

@@ -18,7 +18,7 @@ extension TransactionContext {
         guard operation != "NOT" || arguments.count == 4 else {
             throw CommandFailure(text: "ERR BITOP NOT must be called with a single source key.")
         }
-        try transaction.prepare(arguments.rest(2).map { Key($0) })
+        try transaction.prepare(arguments.rest(2).map { GrepvineKey($0) })
         try transaction.prepare(inputs: Array(arguments.rest(3)))
         var values: [[UInt8]] = []
         for key in arguments.rest(3) {

@@ -34,7 +34,7 @@ package enum ChangeEvent: Hashable, Sendable {
     /// A version of a document that matches the followed grep.
     case hit(PackedHit)
     /// FLUSHALL removed every key whose version is at most this one.
-    case flush(Version)
+    case flush(GrepvineVersion)
     case gap(GrepvineGap)
     /// The end of the existing keys or matches of a stream that began with them.
     case endOfExisting

@@ -7,7 +7,7 @@
 /// line matches; bit 1: a line feed follows). Then come, for each match, its distance from the end
 /// of the previous match and its length.
 package enum HitLineCodec {
-    package static func encode(_ lines: [DocumentHit.Line]) -> [UInt8] {
+    package static func encode(_ lines: [GrepHit.Line]) -> [UInt8] {
         var block: [UInt8] = []
         for line in lines {
             unsafe line.bytes.withUnsafeBytes {
@@ -34,12 +34,12 @@ package enum HitLineCodec {
 
     /// Decodes a block, or returns nil if it is malformed. Allocations are bounded by the size of
     /// the input.
-    package static func decode(_ block: UnsafeRawBufferPointer) -> [DocumentHit.Line]? {
+    package static func decode(_ block: UnsafeRawBufferPointer) -> [GrepHit.Line]? {
         var reader = unsafe HitLineReader(block)
-        var lines: [DocumentHit.Line] = []
+        var lines: [GrepHit.Line] = []
         while let line = reader.next() {
             lines.append(
-                DocumentHit.Line(
+                GrepHit.Line(
                     number: line.number, offset: line.offset, text: unsafe Array(line.text),
                     isMatch: line.isMatch, matches: Array(line.matches),
                     hasLineFeed: line.hasLineFeed))

@@ -1,7 +1,7 @@
 /// A cursor over a block of `HitLineCodec` that reads the lines in place. It checks the block, so
 /// the input may be untrusted. The block must outlive the reader and its lines.
 @safe package struct HitLineReader {
-    /// A `DocumentHit.Line` that points into the block.
+    /// A `GrepHit.Line` that points into the block.
     @safe package struct Line {
         package let number: Int
         package let offset: Int

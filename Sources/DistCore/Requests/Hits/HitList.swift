@@ -2,9 +2,9 @@
 /// (docs/design/grep.md).
 ///
 /// Hits travel in this form from the search thread to the front ends, which read `entries` and
-/// `bytes` in place. The collection's subscript builds a `DocumentHit`, and so allocates.
+/// `bytes` in place. The collection's subscript builds a `GrepHit`, and so allocates.
 package struct HitList: Hashable, Sendable {
-    /// The results of searching one document, apart from its lines. See `DocumentHit`.
+    /// The results of searching one document, apart from its lines. See `GrepHit`.
     package struct Totals: Hashable, Sendable {
         package var matchingLines: Int
         package var matches: Int
@@ -26,7 +26,7 @@ package struct HitList: Hashable, Sendable {
 
     /// The fields of one hit, and the place of its key and lines in `bytes`.
     package struct Entry: Hashable, Sendable {
-        package let version: Version
+        package let version: GrepvineVersion
         package fileprivate(set) var totals: Totals
         fileprivate var start: Int
         package let keyLength: Int
@@ -39,7 +39,7 @@ package struct HitList: Hashable, Sendable {
         package var size: Int { keyLength + 64 + textLength + 32 * lineCount }
 
         /// See `GrepHit.time`.
-        package var time: WallTime { totals.recordTime?.wall ?? version.clock.wall }
+        package var time: GrepvineTime { totals.recordTime?.wall ?? version.clock.wall }
 
         @inline(__always)
         func rank(in order: GrepQuery.Order) -> UInt64 {
@@ -63,7 +63,7 @@ package struct HitList: Hashable, Sendable {
         /// Returns nil if the block of lines is malformed.
         @inline(__always)
         init?(
-            _ version: Version, _ totals: Totals, start: Int, keyLength: Int,
+            _ version: GrepvineVersion, _ totals: Totals, start: Int, keyLength: Int,
             lines block: UnsafeRawBufferPointer
         ) {
             var reader = unsafe HitLineReader(block)
@@ -78,7 +78,7 @@ package struct HitList: Hashable, Sendable {
 
         @inline(__always)
         fileprivate init(
-            _ version: Version, _ totals: Totals, _ start: Int, _ keyLength: Int,
+            _ version: GrepvineVersion, _ totals: Totals, _ start: Int, _ keyLength: Int,
             _ blockLength: Int, lines: (count: Int, textLength: Int)
         ) {
             (self.version, self.totals) = (version, totals)
@@ -98,7 +98,7 @@ package struct HitList: Hashable, Sendable {
 
     package init() {}
 
-    package init(_ hits: [DocumentHit]) {
+    package init(_ hits: [GrepHit]) {
         for hit in hits { append(hit) }
     }
 
@@ -125,7 +125,7 @@ package struct HitList: Hashable, Sendable {
     /// Appends a hit whose lines are a block of `HitLineCodec`. Returns false, and appends nothing,
     /// if the block is malformed.
     package mutating func append(
-        key: UnsafeRawBufferPointer, version: Version, _ totals: Totals,
+        key: UnsafeRawBufferPointer, version: GrepvineVersion, _ totals: Totals,
         lines: UnsafeRawBufferPointer
     ) -> Bool {
         guard
@@ -141,7 +141,7 @@ package struct HitList: Hashable, Sendable {
 
     /// Appends a hit without lines.
     package mutating func append(
-        key: UnsafeRawBufferPointer, version: Version, matchingLines: Int,
+        key: UnsafeRawBufferPointer, version: GrepvineVersion, matchingLines: Int,
         encodings: GrepEncodings = []
     ) {
         _ = unsafe append(
@@ -151,7 +151,8 @@ package struct HitList: Hashable, Sendable {
 
     /// Appends the hit of a document that is one matching line. The line is encoded in its place.
     package mutating func append(
-        key: UnsafeRawBufferPointer, version: Version, onlyLine text: UnsafeRawBufferPointer,
+        key: UnsafeRawBufferPointer, version: GrepvineVersion,
+        onlyLine text: UnsafeRawBufferPointer,
         matches: PackedMatches, hasLineFeed: Bool
     ) {
         let start = bytes.count
@@ -170,7 +171,7 @@ package struct HitList: Hashable, Sendable {
         entries[count - 1].totals.recordTime = time
     }
 
-    package mutating func append(_ hit: DocumentHit) {
+    package mutating func append(_ hit: GrepHit) {
         let totals = Totals(
             matchingLines: hit.matchingLines, matches: hit.matches, binaryOffset: hit.binaryOffset,
             encodings: hit.encodings, recordTime: hit.recordTime)
@@ -178,7 +179,9 @@ package struct HitList: Hashable, Sendable {
     }
 
     /// Appends a hit whose lines are a valid block of `HitLineCodec`.
-    package mutating func append(_ key: Key, version: Version, _ totals: Totals, block: [UInt8]) {
+    package mutating func append(
+        _ key: GrepvineKey, version: GrepvineVersion, _ totals: Totals, block: [UInt8]
+    ) {
         let isValid = unsafe block.withUnsafeBytes { lines in
             unsafe key.bytes.withUnsafeBytes {
                 unsafe append(key: $0, version: version, totals, lines: lines)
@@ -210,11 +213,11 @@ package struct HitList: Hashable, Sendable {
         size -= entry.size
     }
 
-    package func key(at index: Int) -> Key {
-        unsafe bytes.withUnsafeBytes { unsafe Key(Array(entries[index].key(in: $0))) }
+    package func key(at index: Int) -> GrepvineKey {
+        unsafe bytes.withUnsafeBytes { unsafe GrepvineKey(Array(entries[index].key(in: $0))) }
     }
 
-    package var lastKey: Key? { entries.isEmpty ? nil : key(at: entries.count - 1) }
+    package var lastKey: GrepvineKey? { entries.isEmpty ? nil : key(at: entries.count - 1) }
 
     package func partition(at index: Int) -> Partition {
         unsafe bytes.withUnsafeBytes { unsafe Slot(of: entries[index].key(in: $0).bytes).partition }
@@ -266,18 +269,18 @@ package struct HitList: Hashable, Sendable {
 }
 
 extension HitList: RandomAccessCollection, ExpressibleByArrayLiteral {
-    package init(arrayLiteral hits: DocumentHit...) { self.init(hits) }
+    package init(arrayLiteral hits: GrepHit...) { self.init(hits) }
 
     package var startIndex: Int { 0 }
     package var endIndex: Int { entries.count }
     package var count: Int { entries.count }
     package var isEmpty: Bool { entries.isEmpty }
 
-    package subscript(index: Int) -> DocumentHit {
+    package subscript(index: Int) -> GrepHit {
         let entry = entries[index]
         let lines = unsafe bytes.withUnsafeBytes { unsafe HitLineCodec.decode(entry.lines(in: $0)) }
         guard let lines else { preconditionFailure("the lines of hit \(index) are malformed") }
-        return DocumentHit(
+        return GrepHit(
             key: key(at: index), version: entry.version, matchingLines: entry.totals.matchingLines,
             matches: entry.totals.matches, lines: lines, binaryOffset: entry.totals.binaryOffset,
             encodings: entry.totals.encodings, recordTime: entry.totals.recordTime)
@@ -425,7 +428,7 @@ extension HitList {
             let blockLength = table.read(), let matchingLines = table.read(),
             let matches = table.read(), let binary = table.read(),
             let encodings = table.read().flatMap(UInt32.init(exactly:)), let time = table.read(),
-            keyLength >= 1, keyLength <= Key.maxLength,
+            keyLength >= 1, keyLength <= GrepvineKey.maxLength,
             Swift.max(matchingLines, matches, binary) <= maxCount,
             unsafe contents.read(count: keyLength) != nil,
             let lines = unsafe contents.read(count: blockLength)
@@ -438,7 +441,8 @@ extension HitList {
             encodings: GrepEncodings(rawValue: encodings),
             recordTime: RecordTime(nanoseconds: Int64(time - 1)))
         return unsafe Entry(
-            Version(clock: HybridTimestamp(rawValue: clock), origin: origin), totals, start: start,
+            GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: origin), totals,
+            start: start,
             keyLength: keyLength, lines: lines)
     }
 }

@@ -10,8 +10,8 @@ package struct PackedHit: Hashable, Sendable {
         if hits.count == 1 { list = hits } else { list.append(index, of: hits) }
     }
 
-    package var key: Key { list.key(at: 0) }
-    package var version: Version { list.entries[0].version }
+    package var key: GrepvineKey { list.key(at: 0) }
+    package var version: GrepvineVersion { list.entries[0].version }
     package var totals: HitList.Totals { list.entries[0].totals }
     package var size: Int { list.bytes.count + Self.overhead }
 

@@ -16,8 +16,8 @@ package struct IngestBatch: Hashable, Sendable {
     package var prefix: [UInt8]
     package var keys: Keys
     /// The lifetime of the documents. With `.keep`, an exported record or the prefix rules decide.
-    package var expiration: Expiration
-    package var consistency: Consistency?
+    package var expiration: GrepvineExpiration
+    package var consistency: GrepvineConsistency?
     /// Whether a document in the format of `ExportRecord` restores the key that it describes.
     package var acceptsRecords: Bool
     /// Whether the documents are lines of text instead of JSON objects. Keys must be generated.
@@ -28,8 +28,8 @@ package struct IngestBatch: Hashable, Sendable {
     package var scope: KeyScope?
 
     package init(
-        prefix: [UInt8], keys: Keys, expiration: Expiration = .never,
-        consistency: Consistency? = nil, acceptsRecords: Bool = false, isText: Bool = false,
+        prefix: [UInt8], keys: Keys, expiration: GrepvineExpiration = .never,
+        consistency: GrepvineConsistency? = nil, acceptsRecords: Bool = false, isText: Bool = false,
         documents: DocumentBuffer = DocumentBuffer()
     ) {
         self.prefix = prefix

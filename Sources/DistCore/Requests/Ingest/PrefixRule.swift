@@ -20,7 +20,9 @@ package struct PrefixRule: Hashable, Sendable {
             if case .limited(let duration) = self { duration } else { nil }
         }
 
-        package var expiration: Expiration { duration.map(Expiration.after) ?? .never }
+        package var expiration: GrepvineExpiration {
+            duration.map(GrepvineExpiration.after) ?? .never
+        }
         package var text: String { duration.map(DurationFormat.text) ?? "never" }
     }
 

@@ -24,8 +24,8 @@ package struct Job: Hashable, Sendable {
     /// The work to do. It is `redacted` in the job's record, and everywhere once it has finished.
     package var specification: JobSpecification
     package let owner: JobOwner
-    package let createdAt: WallTime
-    package private(set) var updatedAt: WallTime
+    package let createdAt: GrepvineTime
+    package private(set) var updatedAt: GrepvineTime
     package private(set) var state: State
     package private(set) var parts: [JobPart]
     /// The errors by worker and code, oldest first.
@@ -40,7 +40,8 @@ package struct Job: Hashable, Sendable {
     /// The maximum length in bytes of an ID, and of the stored name of a worker or error code.
     package static let maxNameLength = 64
 
-    package init(id: String, _ specification: JobSpecification, owner: JobOwner, now: WallTime) {
+    package init(id: String, _ specification: JobSpecification, owner: JobOwner, now: GrepvineTime)
+    {
         self.init(
             id: id, specification, owner: owner, createdAt: now, updatedAt: now, state: .running,
             parts: specification.ranges.map(JobPart.init), errors: [])
@@ -48,8 +49,8 @@ package struct Job: Hashable, Sendable {
 
     /// Creates a job from its stored fields.
     package init(
-        id: String, _ specification: JobSpecification, owner: JobOwner, createdAt: WallTime,
-        updatedAt: WallTime, state: State, parts: [JobPart], errors: [JobError]
+        id: String, _ specification: JobSpecification, owner: JobOwner, createdAt: GrepvineTime,
+        updatedAt: GrepvineTime, state: State, parts: [JobPart], errors: [JobError]
     ) {
         (self.id, self.specification, self.owner) = (id, specification, owner)
         (self.createdAt, self.updatedAt, self.state) = (createdAt, updatedAt, state)
@@ -79,7 +80,7 @@ package struct Job: Hashable, Sendable {
     package var position: Int { parts.reduce(0) { $0 + $1.cursor - $1.range.lowerBound } }
 
     /// Returns the number of parts that need a worker.
-    package func waitingParts(at now: WallTime) -> Int {
+    package func waitingParts(at now: GrepvineTime) -> Int {
         isFinished ? 0 : parts.count { $0.isWaiting(at: now) }
     }
 
@@ -87,7 +88,7 @@ package struct Job: Hashable, Sendable {
     /// one that has restarted or lost a reply gets its part back without waiting for the lease.
     ///
     /// - Parameter token: A number that no earlier claim has used.
-    package mutating func claim(by worker: String, token: UInt64, now: WallTime) -> JobLease? {
+    package mutating func claim(by worker: String, token: UInt64, now: GrepvineTime) -> JobLease? {
         let worker = Self.truncated(worker, to: Self.maxNameLength)
         guard
             let index = parts.firstIndex(where: { $0.state == .claimed && $0.worker == worker })
@@ -97,7 +98,7 @@ package struct Job: Hashable, Sendable {
     }
 
     /// Leases a part that only this worker can do; nil if it is done.
-    package mutating func claim(_ index: Int, by worker: String, token: UInt64, now: WallTime)
+    package mutating func claim(_ index: Int, by worker: String, token: UInt64, now: GrepvineTime)
         -> JobLease?
     {
         guard !isFinished, parts.indices.contains(index), parts[index].state != .done else {
@@ -115,7 +116,7 @@ package struct Job: Hashable, Sendable {
     /// nothing once the part has been claimed again, released or completed. After the job has
     /// ended, reports still update the counts.
     package mutating func record(
-        _ progress: JobProgress, _ transition: Transition, under lease: JobLease, now: WallTime
+        _ progress: JobProgress, _ transition: Transition, under lease: JobLease, now: GrepvineTime
     ) -> Bool {
         guard parts.indices.contains(lease.part), parts[lease.part].state == .claimed,
             parts[lease.part].token == lease.token
@@ -134,7 +135,7 @@ package struct Job: Hashable, Sendable {
             (part.state, part.availableAt) = (.waiting, now + Self.delay(after: part.failures))
             part.failures += 1
         case .release, .fail:
-            (part.state, part.availableAt) = (.waiting, WallTime(milliseconds: 0))
+            (part.state, part.availableAt) = (.waiting, GrepvineTime(milliseconds: 0))
         }
         (parts[lease.part], updatedAt) = (part, now)
         guard !isFinished else { return false }
@@ -145,7 +146,7 @@ package struct Job: Hashable, Sendable {
     }
 
     /// Ends the part of an unreachable node as rejected, unless the node holds a current lease.
-    package mutating func giveUp(_ index: Int, of node: String, token: UInt64, now: WallTime) {
+    package mutating func giveUp(_ index: Int, of node: String, token: UInt64, now: GrepvineTime) {
         guard parts.indices.contains(index), parts[index].isWaiting(at: now),
             let lease = claim(index, by: node, token: token, now: now)
         else { return }
@@ -155,7 +156,7 @@ package struct Job: Hashable, Sendable {
     }
 
     /// Ends a running job. Workers notice it at their next report.
-    package mutating func cancel(now: WallTime) {
+    package mutating func cancel(now: GrepvineTime) {
         guard !isFinished else { return }
         (state, updatedAt, specification) = (.cancelled, now, specification.redacted)
     }
@@ -194,7 +195,7 @@ extension Job {
     package var repeatedParts: Int { parts.count { $0.attempts > 1 } }
 
     /// Returns the workers in the order of their names.
-    package func workers(at now: WallTime) -> [WorkerSummary] {
+    package func workers(at now: GrepvineTime) -> [WorkerSummary] {
         var workers: [String: WorkerSummary] = [:]
         for part in parts where part.attempts > 0 {
             var worker = workers[part.worker] ?? WorkerSummary(name: part.worker)

@@ -7,10 +7,10 @@ package struct JobIndex: Hashable, Sendable {
         package var id: String
         package var owner: String
         /// The time at which the entry was added, or marked as finished.
-        package var time: WallTime
+        package var time: GrepvineTime
         package var isFinished: Bool
 
-        package init(id: String, owner: String, time: WallTime, isFinished: Bool = false) {
+        package init(id: String, owner: String, time: GrepvineTime, isFinished: Bool = false) {
             (self.id, self.owner, self.time, self.isFinished) = (id, owner, time, isFinished)
         }
     }
@@ -34,14 +34,14 @@ package struct JobIndex: Hashable, Sendable {
     package var unfinished: [String] { entries.filter { !$0.isFinished }.map(\.id) }
 
     /// Adds an unfinished job, in place of any entry with its ID.
-    package mutating func add(_ id: String, owner: String, isAdministrator: Bool, now: WallTime)
-        throws(Failure)
+    package mutating func add(_ id: String, owner: String, isAdministrator: Bool, now: GrepvineTime)
+        throws(GrepvineFailure)
     {
         let others = entries.filter { !$0.isFinished && $0.id != id }
         let isAtOwnLimit =
             !isAdministrator && others.count { $0.owner == owner } >= Self.maxUnfinishedPerOwner
         guard !isAtOwnLimit, others.count < Self.maxUnfinished else {
-            throw Failure(
+            throw GrepvineFailure(
                 isAtOwnLimit ? .rateLimited : .overloaded,
                 "too many unfinished jobs, the limit is \(Self.maxUnfinished) for the cluster and"
                     + " \(Self.maxUnfinishedPerOwner) for a user; nothing was started")
@@ -53,7 +53,7 @@ package struct JobIndex: Hashable, Sendable {
     /// Updates the entry of a job that has finished or, if `job` is nil, has no record.
     ///
     /// - Returns: The finished jobs that no longer fit, whose records are to be deleted.
-    package mutating func settle(_ id: String, as job: Job?, now: WallTime) -> [String] {
+    package mutating func settle(_ id: String, as job: Job?, now: GrepvineTime) -> [String] {
         guard let index = entries.firstIndex(where: { $0.id == id && !$0.isFinished }) else {
             return []
         }

@@ -13,7 +13,7 @@ package struct JobPart: Hashable, Sendable {
     /// The fencing token of the last claim.
     package var token: UInt64 = 0
     /// The end of the lease, or of the delay after a failed attempt.
-    package var availableAt = WallTime(milliseconds: 0)
+    package var availableAt = GrepvineTime(milliseconds: 0)
     /// The number of claims so far.
     package var attempts = 0
     /// The number of consecutive attempts that failed without progress.
@@ -25,7 +25,7 @@ package struct JobPart: Hashable, Sendable {
     package init(range: Range<Int>) { (self.range, cursor) = (range, range.lowerBound) }
 
     /// Returns whether the part is unfinished and no worker holds a current lease on it.
-    package func isWaiting(at now: WallTime) -> Bool {
+    package func isWaiting(at now: GrepvineTime) -> Bool {
         state == .waiting || state == .claimed && availableAt <= now
     }
 }

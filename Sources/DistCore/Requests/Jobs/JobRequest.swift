@@ -33,18 +33,18 @@ package struct JobReport: Hashable, Sendable, Codable {
     package var isNew = false
     package var cutoff: HybridTimestamp?
     /// The node's time, against which the leases are measured.
-    package var time: WallTime
+    package var time: GrepvineTime
 
-    package init(jobs: [Job] = [], lease: JobLease? = nil, time: WallTime) {
+    package init(jobs: [Job] = [], lease: JobLease? = nil, time: GrepvineTime) {
         (self.jobs, self.lease, self.time) = (jobs, lease, time)
     }
 }
 
-extension Failure.Code {
+extension GrepvineFailure.Code {
     /// No job that the caller may see has the ID.
-    package static let unknownJob = Failure.Code(rawValue: "unknown-job")
+    package static let unknownJob = GrepvineFailure.Code(rawValue: "unknown-job")
     /// A job for other work, or of another user, has the ID.
-    package static let jobExists = Failure.Code(rawValue: "job-exists")
+    package static let jobExists = GrepvineFailure.Code(rawValue: "job-exists")
 }
 
 extension CommandRule {

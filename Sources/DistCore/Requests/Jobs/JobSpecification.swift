@@ -151,7 +151,9 @@ package struct GrepJob: Hashable, Sendable {
     }
 
     /// Returns whether the version is old enough for the job to change it.
-    package func covers(_ version: Version) -> Bool { cutoff.map { version.clock <= $0 } ?? true }
+    package func covers(_ version: GrepvineVersion) -> Bool {
+        cutoff.map { version.clock <= $0 } ?? true
+    }
 }
 
 /// The import of one file.

@@ -9,7 +9,7 @@ enum ACLSubcommands {
     enum Reply { case ok, changedCount, names, rules }
 
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
@@ -31,7 +31,7 @@ enum ACLSubcommands {
         case ("GETUSER", 1):
             let user = node.access.user(named: rest[0])
             client.reply(&output) { append(user, client.state.version, to: &$0) }
-        case ("LOG", 0...1): log(client, rest.first ?? "10", node: &node, output: &output)
+        case ("LOG", 0...1): log(client, rest.first ?? "10", node: node, output: &output)
         case ("CAT", 0): client.reply(&output) { append(CommandCategories.names, to: &$0) }
         case ("CAT", 1):
             let name = String(argument: arguments[2]).lowercasedKeyword
@@ -109,7 +109,7 @@ enum ACLSubcommands {
 
     /// Implements ACL LOG. It leaves out refused keys that the caller may not read.
     private static func log(
-        _ client: RedisCommandContext, _ argument: String, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ argument: String, node: Node, output: inout IOBuffer
     ) {
         guard argument.uppercasedKeyword != "RESET" else {
             node.access.log.reset()
@@ -129,7 +129,8 @@ enum ACLSubcommands {
     }
 
     private static func append(
-        _ entry: AccessLog.Entry, now: WallTime, _ version: RESPVersion, to output: inout IOBuffer
+        _ entry: AccessLog.Entry, now: GrepvineTime, _ version: RESPVersion,
+        to output: inout IOBuffer
     ) {
         output.appendMapHeader(10, version)
         output.appendBulk("count")

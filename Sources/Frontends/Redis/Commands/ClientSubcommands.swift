@@ -7,7 +7,7 @@ import GrepvineTransport
 /// The subcommands of CLIENT.
 enum ClientSubcommands {
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
@@ -26,17 +26,17 @@ enum ClientSubcommands {
             client.state.name = name
             client.reply(&output) { $0.appendOK() }
         case ("SETINFO", 4): setInfo(client, arguments, &output)
-        case ("INFO", 2): list(client, ClientFilter(ids: [client.id]), &node)
+        case ("INFO", 2): list(client, ClientFilter(ids: [client.id]), node)
         case ("LIST", 2...):
             do throws(RESPArgumentError) {
-                list(client, try ClientFilter(arguments), &node)
+                list(client, try ClientFilter(arguments), node)
             } catch {
                 client.reply(error: error.text, &output)
             }
-        case ("KILL", 3...): kill(client, arguments, &node, &output)
+        case ("KILL", 3...): kill(client, arguments, node, &output)
         case ("GETREDIR", 2): client.reply(&output) { $0.appendInteger(client.state.redirection) }
         case ("TRACKING", 3...):
-            TrackingSubcommands.setTracking(client, arguments, node: &node, &output)
+            TrackingSubcommands.setTracking(client, arguments, node: node, &output)
         case ("TRACKINGINFO", 2): TrackingSubcommands.describe(client, &output)
         case ("REPLY", 3):
             setReplyMode(client, String(argument: arguments[2]).uppercasedKeyword, &output)
@@ -144,16 +144,16 @@ enum ClientSubcommands {
     /// Implements CLIENT LIST and CLIENT INFO through an effect, because only the runtime knows the
     /// other connections.
     private static func list(
-        _ client: RedisCommandContext, _ filter: ClientFilter, _ node: inout Node
+        _ client: RedisCommandContext, _ filter: ClientFilter, _ node: Node
     ) {
         let number = client.reserveReply(.clientList)
-        node.context.effects.append(.listClients(filter, number))
+        node.context.perform(.listClients(filter, number))
     }
 
     /// Implements CLIENT KILL. The `ip:port` form replies OK; the filter form replies with the
     /// number of clients closed.
     private static func kill(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
         _ output: inout IOBuffer
     ) {
         do throws(RESPArgumentError) {
@@ -165,7 +165,7 @@ enum ClientSubcommands {
                     killing: arguments, by: client.id, users: client.commandStats.users)
             }
             let number = client.reserveReply(arguments.count == 3 ? .clientKill : .commandReply)
-            node.context.effects.append(.disconnect(filter, number))
+            node.context.perform(.disconnect(filter, number))
         } catch {
             client.reply(error: error.text, &output)
         }

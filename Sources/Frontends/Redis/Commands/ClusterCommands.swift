@@ -40,7 +40,7 @@ enum ClusterCommands {
             categories: [.keyspace, .read], reach: .keyName
         ) {
             client, arguments, node, _ in
-            let request = Request.explain(Key(Array(arguments[1])))
+            let request = Request.explain(GrepvineKey(Array(arguments[1])))
             node.handle(
                 .request(request, client.reserveReply(.explanation), deadline: nil), at: node.now)
         }
@@ -57,7 +57,7 @@ enum ClusterCommands {
     ///   which would abort the block: not all clients can repeat one, and any node can run it.
     static func redirection(
         _ spec: RESPCommandSpec, _ arguments: RESPArguments, isQueued: Bool = false,
-        _ node: borrowing Node
+        _ node: Node
     ) -> String? {
         guard node.context.configuration.respMode == .cluster, node.context.topology != nil
         else { return nil }
@@ -76,7 +76,7 @@ enum ClusterCommands {
     }
 
     private static func cluster(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
@@ -151,7 +151,7 @@ enum ClusterCommands {
 
     /// Returns up to `limit` live keys of one slot and database from the local store.
     private static func keys(
-        in slot: Slot, of database: Int, within scope: KeyScope?, limit: Int, _ node: borrowing Node
+        in slot: Slot, of database: Int, within scope: KeyScope?, limit: Int, _ node: Node
     ) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         guard limit > 0, node.context.reportsKeys(in: slot.partition, node.replica) else {
@@ -233,7 +233,7 @@ extension NodeID {
 extension NodeContext {
     /// Whether INFO and CLUSTER report a partition's keys as this node's. In cluster mode only the
     /// master does so, because clients add up the replies of all nodes.
-    func reportsKeys(in partition: Partition, _ replica: borrowing LocalReplica) -> Bool {
+    func reportsKeys(in partition: Partition, _ replica: LocalReplica) -> Bool {
         guard configuration.respMode == .cluster else {
             return isEstablishedOwner(of: partition)
         }
@@ -242,7 +242,7 @@ extension NodeContext {
 
     /// Returns true if requests for `partition` get a MOVED redirection.
     @inline(__always)
-    func redirects(_ partition: Partition, _ replica: borrowing LocalReplica) -> Bool {
+    func redirects(_ partition: Partition, _ replica: LocalReplica) -> Bool {
         guard configuration.respMode == .cluster else { return false }
         return redirectionTarget(for: partition, replica) != nil
     }

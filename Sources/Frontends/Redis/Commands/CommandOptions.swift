@@ -23,17 +23,17 @@ enum ExpiryFormat {
 
     /// Converts an argument to an absolute expiry time. Returns nil if it is not an integer or the
     /// time overflows.
-    func time(_ argument: UnsafeRawBufferPointer, now: WallTime) -> WallTime? {
+    func time(_ argument: UnsafeRawBufferPointer, now: GrepvineTime) -> GrepvineTime? {
         guard let number = Int64(String(decoding: argument, as: UTF8.self)) else { return nil }
         return time(number, now: now)
     }
 
-    func time(_ number: Int64, now: WallTime) -> WallTime? {
+    func time(_ number: Int64, now: GrepvineTime) -> GrepvineTime? {
         let isInSeconds = self == .seconds || self == .unixSeconds
         let start = self == .seconds || self == .milliseconds ? now.milliseconds : 0
         let (span, overflow) = number.multipliedReportingOverflow(by: isInSeconds ? 1000 : 1)
         let (time, carried) = start.addingReportingOverflow(span)
-        return overflow || carried ? nil : WallTime(milliseconds: max(1, time))
+        return overflow || carried ? nil : GrepvineTime(milliseconds: max(1, time))
     }
 }
 
@@ -41,14 +41,14 @@ enum ExpiryFormat {
 struct SetOptions {
     /// Index of the argument that holds the value.
     var valueIndex = 2
-    var expiration = Expiration.never
+    var expiration = GrepvineExpiration.never
 
-    init(valueIndex: Int, expiration: Expiration) {
+    init(valueIndex: Int, expiration: GrepvineExpiration) {
         self.valueIndex = valueIndex
         self.expiration = expiration
     }
 
-    init(_ arguments: RESPArguments, now: WallTime) throws(RESPArgumentError) {
+    init(_ arguments: RESPArguments, now: GrepvineTime) throws(RESPArgumentError) {
         var index = 3
         while index < arguments.count {
             guard
@@ -109,7 +109,7 @@ struct ScanOptions {
                 options.count = min(count, 10_000)
             case "TYPE":
                 let name = String(decoding: value, as: UTF8.self).lowercasedKeyword
-                options.filter.kind = ContentType.kind(redisName: name)
+                options.filter.kind = GrepvineContentType.kind(redisName: name)
             default: throw .syntax
             }
         }

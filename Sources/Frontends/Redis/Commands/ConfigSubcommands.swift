@@ -16,15 +16,15 @@ enum ConfigSubcommands {
     private static let policySetting = "maxmemory-policy"
 
     /// Returns the policy that may evict the same keys as the named one, of Redis or of Grepvine.
-    private static func policy(named name: String) -> Eviction? {
+    private static func policy(named name: String) -> NodeEviction? {
         switch name {
         case "allkeys-lru", "allkeys-lfu", "allkeys-random": .s3fifo
         case "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl": .volatileS3fifo
-        default: Eviction(rawValue: name)
+        default: NodeEviction(rawValue: name)
         }
     }
 
-    private static func settings(_ client: RedisCommandContext, _ node: borrowing Node) -> [(
+    private static func settings(_ client: RedisCommandContext, _ node: Node) -> [(
         name: String, value: String
     )] {
         [
@@ -47,7 +47,7 @@ enum ConfigSubcommands {
     }
 
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
@@ -66,7 +66,7 @@ enum ConfigSubcommands {
                     $0.appendBulk(value)
                 }
             }
-        case ("SET", 4...) where arguments.count % 2 == 0: set(client, arguments, &node, &output)
+        case ("SET", 4...) where arguments.count % 2 == 0: set(client, arguments, node, &output)
         case ("RESETSTAT", 2):
             client.commandStats.resetUsage(node)
             client.reply(&output) { $0.appendOK() }
@@ -91,7 +91,7 @@ enum ConfigSubcommands {
 
     /// Implements CONFIG SET. If any parameter is rejected, none is changed.
     private static func set(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
         _ output: inout IOBuffer
     ) {
         func reject(_ name: String, _ reason: String) {
@@ -161,10 +161,10 @@ enum ConfigSubcommands {
         }
         let request = Request.topologyChange(.set(name: "eviction", value: eviction.rawValue))
         if let action = request.auditedAction { node.context.audit(action, by: client.caller) }
-        client.submit(request, client.reserveReply(.ok, isBarrier: true), node: &node)
+        client.submit(request, client.reserveReply(.ok, isBarrier: true), node: node)
     }
 
-    private static func hasSpilledValues(_ node: borrowing Node) -> Bool {
+    private static func hasSpilledValues(_ node: Node) -> Bool {
         if node.replica.store.hasColdValues { return true }
         return SettingsComparison(node.context)?.othersHaveSpilledValues == true
     }

@@ -19,11 +19,11 @@ enum ConnectionCommands {
             "hello", -1, "connection",
             "Selects RESP2 or RESP3, optionally logs in, and returns the server's properties.",
             traits: [.fast, .skipMonitor, .noAuthentication]
-        ) { hello($0, $1, node: &$2, output: &$3) },
+        ) { hello($0, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "auth", -2, "connection", "Logs in with a user name and a password, or with a token.",
             traits: [.fast, .skipMonitor, .noAuthentication]
-        ) { auth($0, $1, node: &$2, output: &$3) },
+        ) { auth($0, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "client", -2, "connection", "Inspects and manages client connections. See CLIENT HELP.",
             traits: [.keepsCaching, .setsCaching],
@@ -34,7 +34,7 @@ enum ConnectionCommands {
                 Subcommands("kill list no-evict unblock", [.admin, .dangerous, .connection]),
             ]
         ) {
-            ClientSubcommands.run($0, $1, node: &$2, output: &$3)
+            ClientSubcommands.run($0, $1, node: $2, output: &$3)
         },
         RESPCommandSpec(.select) {
             select($0, $1, output: &$3)
@@ -42,7 +42,7 @@ enum ConnectionCommands {
         RESPCommandSpec(
             "reset", 1, "connection", "Resets the connection to its initial state.",
             traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication]
-        ) { client, _, node, output in reset(client, node: &node, output: &output) },
+        ) { client, _, node, output in reset(client, node: node, output: &output) },
         RESPCommandSpec(
             "quit", -1, "connection", "Closes the connection.",
             traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication]
@@ -62,7 +62,7 @@ enum ConnectionCommands {
     ]
 
     private static func auth(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard arguments.count <= 3 else {
@@ -77,17 +77,17 @@ enum ConnectionCommands {
                 error: "ERR AUTH <password> called without any password configured for the default"
                     + " user. Are you sure your configuration is correct?", &output)
         }
-        client.logIn(credentials, node: &node, output: &output)
+        client.logIn(credentials, node: node, output: &output)
     }
 
     private static func reset(
-        _ client: RedisCommandContext, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, node: Node, output: inout IOBuffer
     ) {
         client.state = ClientState(library: client.state.library)
         node.pubSub.subscriptions.removeAll(of: client.id)
         node.stopTracking(client.id)
         client.commandStats.forget(client.id)
-        client.logOut(node: &node)
+        client.logOut(node: node)
         client.replySuppression = .none
         client.reply(&output) { $0.appendSimpleString("RESET") }
     }
@@ -112,13 +112,13 @@ enum ConnectionCommands {
     }
 
     private static func hello(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         do throws(RESPArgumentError) {
             var options = try HelloOptions(arguments, client.state)
             if let credentials = options.credentials.take() {
-                return client.logIn(credentials, hello: options, node: &node, output: &output)
+                return client.logIn(credentials, hello: options, node: node, output: &output)
             }
             guard client.caller.isAuthenticated else {
                 throw RESPArgumentError(
@@ -147,7 +147,7 @@ enum ConnectionCommands {
     /// Implements `CONSISTENCY [[READ|WRITE] level]`. Without arguments it returns the current
     /// levels.
     private static func consistency(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
         output: inout IOBuffer
     ) {
         if arguments.count == 1 {
@@ -163,7 +163,8 @@ enum ConnectionCommands {
         }
         let target =
             arguments.count == 3 ? String(argument: arguments[1]).uppercasedKeyword : "BOTH"
-        guard arguments.count <= 3, let level = Consistency(String(argument: arguments.last!)),
+        guard arguments.count <= 3,
+            let level = GrepvineConsistency(String(argument: arguments.last!)),
             ["READ", "WRITE", "BOTH"].contains(target)
         else {
             return client.reply(

@@ -10,29 +10,29 @@ enum DataCommands {
     static let specs: [RESPCommandSpec] =
         AtomicCommand.commands.map { RESPCommandSpec($0, handler(of: $0)) }
         + TransactionContext.commands.map { command in
-            RESPCommandSpec(command) { runMultiKey($0, command, $1, node: &$2, output: &$3) }
+            RESPCommandSpec(command) { runMultiKey($0, command, $1, node: $2, output: &$3) }
         }
 
     /// Returns the handler of a single-key command. A route uses an ordinary read or write where
     /// possible, to avoid a Paxos round.
     private static func handler(of command: CommandDefinition) -> RESPCommandSpec.Handler {
         switch command.route {
-        case .value: return { read($0, .get, $1, node: &$2, output: $3) }
-        case .length: return { read($0, .length, $1, node: &$2, output: $3) }
-        case .existence: return { read($0, .existingCount, $1, node: &$2, output: $3) }
-        case .type: return { read($0, .type, $1, node: &$2, output: $3) }
+        case .value: return { read($0, .get, $1, node: $2, output: $3) }
+        case .length: return { read($0, .length, $1, node: $2, output: $3) }
+        case .existence: return { read($0, .existingCount, $1, node: $2, output: $3) }
+        case .type: return { read($0, .type, $1, node: $2, output: $3) }
         case .ttl(let milliseconds):
-            return { read($0, .ttl(milliseconds: milliseconds), $1, node: &$2, output: $3) }
+            return { read($0, .ttl(milliseconds: milliseconds), $1, node: $2, output: $3) }
         case .expiryTime(let milliseconds):
-            return { read($0, .expiryTime(milliseconds: milliseconds), $1, node: &$2, output: $3) }
-        case .set: return { StringCommands.set($0, $1, node: &$2, output: &$3) }
+            return { read($0, .expiryTime(milliseconds: milliseconds), $1, node: $2, output: $3) }
+        case .set: return { StringCommands.set($0, $1, node: $2, output: &$3) }
         case .setWithTTL(let milliseconds):
             let unit: ExpiryFormat = milliseconds ? .milliseconds : .seconds
-            return { StringCommands.set($0, expiring: unit, $1, node: &$2, output: &$3) }
+            return { StringCommands.set($0, expiring: unit, $1, node: $2, output: &$3) }
         case .delete:
             return {
                 let deletes = PendingCommand(.delete, .existingCount, requestCount: $1.count - 1)
-                writeKeys($0, deletes, $1, node: &$2, output: $3)
+                writeKeys($0, deletes, $1, node: $2, output: $3)
             }
         case .script, .select, nil: return defaultHandler(of: command)
         }
@@ -41,11 +41,11 @@ enum DataCommands {
     /// Submits one read for each key argument of the command.
     static func read(
         _ client: RedisCommandContext, _ format: ReplyFormat, _ arguments: RESPArguments,
-        node: inout Node,
+        node: Node,
         output: borrowing IOBuffer
     ) {
         client.submit(
-            PendingCommand(.get, format, requestCount: arguments.count - 1), arguments, node: &node,
+            PendingCommand(.get, format, requestCount: arguments.count - 1), arguments, node: node,
             output: output)
     }
 
@@ -54,16 +54,16 @@ enum DataCommands {
     /// fetches the value and evaluates the command locally.
     private static func defaultHandler(of definition: CommandDefinition) -> RESPCommandSpec.Handler
     {
-        guard !definition.isWrite else { return { write($0, $1, node: &$2, output: $3) } }
+        guard !definition.isWrite else { return { write($0, $1, node: $2, output: $3) } }
         let withoutArguments = AtomicCommand(definition.name)
         let readsElements = definition.readsElements
         let isRandom = definition.elements == .random
         let mayRepeat = isRandom || definition.elements == .values
         return { client, arguments, node, output in
-            if mayRepeat, hasInflatedReply(arguments, isRandom: isRandom, node: &node) {
+            if mayRepeat, hasInflatedReply(arguments, isRandom: isRandom, node: node) {
                 let transaction = Transaction(.command(arguments.map { Array($0) }))
                 return client.submit(
-                    PendingCommand(transaction), arguments, node: &node, output: output)
+                    PendingCommand(transaction), arguments, node: node, output: output)
             }
             let command =
                 arguments.count == 2
@@ -77,8 +77,8 @@ enum DataCommands {
             client.submit(
                 PendingCommand(
                     needsPaxos ? .atomic(command, key: 1) : .get,
-                    .readCommand(command, of: Key(Array(arguments[1])))),
-                arguments, node: &node, output: output)
+                    .readCommand(command, of: GrepvineKey(Array(arguments[1])))),
+                arguments, node: node, output: output)
         }
     }
 
@@ -88,14 +88,14 @@ enum DataCommands {
     /// Returns whether a reply may be far larger than the value, for which a read reserves memory.
     /// The command then runs as a transaction, whose reply is measured before it is encoded.
     private static func hasInflatedReply(
-        _ arguments: RESPArguments, isRandom: Bool, node: inout Node
+        _ arguments: RESPArguments, isRandom: Bool, node: Node
     ) -> Bool {
         var repeats = arguments.count - 2
         if isRandom, repeats > 0 {
             repeats = -Int(max(Int64(decimal: Array(arguments[2])) ?? 0, -(1 << 20)))
         }
         guard repeats > maxRepeats else { return false }
-        let key = Key(Array(arguments[1]))
+        let key = GrepvineKey(Array(arguments[1]))
         let length = node.replica.valueLength(of: key, Partition(of: key))
         let size = max(length, node.expectedBytes(arguments[1]))
         guard repeats * (size + 64) > ConnectionBudget.allowance else { return false }
@@ -105,7 +105,7 @@ enum DataCommands {
 
     /// Runs a write of one key as an atomic command.
     static func write(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: borrowing IOBuffer
     ) {
         let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
@@ -113,12 +113,12 @@ enum DataCommands {
         guard !client.state.needsOwnVersions else {
             let transaction = Transaction(.command(arguments.map { Array($0) }))
             return client.submit(
-                PendingCommand(transaction, command.writeFormat), arguments, node: &node,
+                PendingCommand(transaction, command.writeFormat), arguments, node: node,
                 output: output)
         }
         client.submit(
             PendingCommand(.atomic(command, key: 1), command.writeFormat),
-            arguments, node: &node, output: output)
+            arguments, node: node, output: output)
     }
 
     /// Maximum size in bytes of a write that runs as a transaction. It leaves room for the
@@ -129,7 +129,7 @@ enum DataCommands {
     /// key, if there is only one, the connection writes at ONE, or the command is too large.
     static func writeKeys(
         _ client: RedisCommandContext, _ separate: PendingCommand, _ arguments: RESPArguments,
-        node: inout Node, output: borrowing IOBuffer
+        node: Node, output: borrowing IOBuffer
     ) {
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
         guard separate.requestCount > 1,
@@ -137,16 +137,16 @@ enum DataCommands {
             level != .one,
             arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize,
             !node.context.configuration.plantedBugs.contains(.separateWrites)
-        else { return client.submit(separate, arguments, node: &node, output: output) }
+        else { return client.submit(separate, arguments, node: node, output: output) }
         var transaction = Transaction(.command(arguments.map { Array($0) }))
         transaction.writeLevel = level == .all ? .all : .quorum
-        client.submit(PendingCommand(transaction), arguments, node: &node, output: output)
+        client.submit(PendingCommand(transaction), arguments, node: node, output: output)
     }
 
     /// Runs a multi-key or blocking command as a transaction.
     private static func runMultiKey(
         _ client: RedisCommandContext, _ command: CommandDefinition, _ arguments: RESPArguments,
-        node: inout Node, output: inout IOBuffer
+        node: Node, output: inout IOBuffer
     ) {
         let argv = arguments.map { Array($0) }
         var transaction = Transaction(.command(argv))
@@ -157,7 +157,7 @@ enum DataCommands {
         }
         client.submit(
             PendingCommand(transaction, command.usesNullArray ? .nullableArray : .commandReply),
-            arguments, node: &node, output: output)
+            arguments, node: node, output: output)
     }
 
     /// Parses the timeout of a blocking command. Returns nil if the command does not block; a

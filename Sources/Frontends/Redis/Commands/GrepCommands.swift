@@ -19,8 +19,8 @@ enum GrepCommands {
                 + " whether the result is complete. Options: "
                 + optionNames.joined(separator: ", ") + ".", traits: .untimed, categories: .read,
             reach: .listing,
-            exec: .handler({ grep($0, isInExec: true, $1, node: &$2, output: &$3) })
-        ) { grep($0, $1, node: &$2, output: &$3) }
+            exec: .handler({ grep($0, isInExec: true, $1, node: $2, output: &$3) })
+        ) { grep($0, $1, node: $2, output: &$3) }
     ]
 
     /// Starts a search once the client's earlier commands have completed; later ones wait for it.
@@ -29,7 +29,7 @@ enum GrepCommands {
     ///   and the search starts at once.
     static func grep(
         _ client: RedisCommandContext, isInExec: Bool = false, _ arguments: RESPArguments,
-        node: inout Node, output: inout IOBuffer
+        node: Node, output: inout IOBuffer
     ) {
         do throws(GrepOptionError) {
             var grep = try GrepRequestBuilder(command: arguments)
@@ -43,7 +43,7 @@ enum GrepCommands {
             guard isInExec else {
                 let command = PendingCommand(
                     .grep(grep.query, timeout: grep.timeout), .grep(buffer), isBarrier: true)
-                return client.submit(command, arguments, node: &node, output: output)
+                return client.submit(command, arguments, node: node, output: output)
             }
             let request = client.reserveReply(.grep(buffer))
             node.handle(.request(.grep(grep.query), request, deadline: grep.timeout), at: node.now)
@@ -204,7 +204,7 @@ extension GrepRequestBuilder {
         query.database = number
         query.keyPrefix = try stored(query.keyPrefix)
         for index in query.atLeast.indices {
-            query.atLeast[index].key = Key(try stored(query.atLeast[index].key.bytes))
+            query.atLeast[index].key = GrepvineKey(try stored(query.atLeast[index].key.bytes))
         }
     }
 }

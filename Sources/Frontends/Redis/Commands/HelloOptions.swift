@@ -41,7 +41,7 @@ struct HelloOptions {
     }
 
     /// Changes the client's settings and writes the server's properties.
-    func apply(to client: RedisCommandContext, _ node: borrowing Node, reply: inout IOBuffer) {
+    func apply(to client: RedisCommandContext, _ node: Node, reply: inout IOBuffer) {
         (client.state.version, client.state.name) = (version, name)
         reply.appendMapHeader(7, version)
         for (name, value) in [("server", "redis"), ("version", ServerVersion.redisVersion)] {

@@ -9,29 +9,29 @@ import GrepvineTransport
 enum KeyspaceCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(.touch) {
-            DataCommands.read($0, .existingCount, $1, node: &$2, output: $3)
+            DataCommands.read($0, .existingCount, $1, node: $2, output: $3)
         },
         RESPCommandSpec(.dbsize) {
-            countKeys($0, $1, node: &$2, output: $3)
+            countKeys($0, $1, node: $2, output: $3)
         },
         RESPCommandSpec(.keys) {
-            listKeys($0, $1, node: &$2, output: &$3)
+            listKeys($0, $1, node: $2, output: &$3)
         },
         RESPCommandSpec(.randomkey) {
-            randomKey($0, $1, node: &$2, output: $3)
+            randomKey($0, $1, node: $2, output: $3)
         },
         RESPCommandSpec(.scan) {
-            scan($0, $1, node: &$2, output: &$3)
+            scan($0, $1, node: $2, output: &$3)
         },
-        RESPCommandSpec(.flushall) { flush($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(.flushall) { flush($0, $1, node: $2, output: &$3) },
         RESPCommandSpec(.flushdb) {
-            flush($0, onlyDatabase: true, $1, node: &$2, output: &$3)
+            flush($0, onlyDatabase: true, $1, node: $2, output: &$3)
         },
     ]
 
     /// Implements DBSIZE.
     private static func countKeys(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: borrowing IOBuffer
     ) {
         let filter = client.keyFilter(for: arguments)
@@ -40,12 +40,12 @@ enum KeyspaceCommands {
             filter.database != 0 || filter.scope?.covers(DatabaseSet(database: 0)) == false
         start(
             client, KeyScan(format: .keyCount, filter: filter, scansAll: scansAll),
-            arguments, node: &node, output: output)
+            arguments, node: node, output: output)
     }
 
     /// Implements KEYS.
     private static func listKeys(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         var filter = client.keyFilter(for: arguments)
@@ -55,27 +55,27 @@ enum KeyspaceCommands {
         }
         start(
             client, KeyScan(format: .allKeys, filter: filter, scansAll: true), arguments,
-            node: &node,
+            node: node,
             output: output)
     }
 
     /// Implements RANDOMKEY.
     private static func randomKey(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: borrowing IOBuffer
     ) {
         var keyScan = KeyScan(format: .randomKey, filter: client.keyFilter(for: arguments))
         if node.store.liveKeys > 1000 {
-            keyScan.cursor = node.keyspaceQueries.randomCursor(&node.context, node.replica)
+            keyScan.cursor = node.keyspaceQueries.randomCursor(node.context, node.replica)
             keyScan.limit = 16
         } else {
             keyScan.scansAll = true
         }
-        start(client, keyScan, arguments, node: &node, output: output)
+        start(client, keyScan, arguments, node: node, output: output)
     }
 
     private static func scan(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         do throws(RESPArgumentError) {
@@ -93,7 +93,7 @@ enum KeyspaceCommands {
                     format: .scanPage(replyFilter), filter: options.filter,
                     cursor: options.cursor,
                     limit: options.count),
-                arguments, node: &node, output: output)
+                arguments, node: node, output: output)
         } catch {
             client.reply(error: error.text, &output)
         }
@@ -101,12 +101,12 @@ enum KeyspaceCommands {
 
     private static func start(
         _ client: RedisCommandContext, _ keyScan: KeyScan, _ arguments: RESPArguments,
-        node: inout Node,
+        node: Node,
         output: borrowing IOBuffer
     ) {
         client.submit(
             PendingCommand(.scan(keyScan), keyScan.format, isBarrier: true),
-            arguments, node: &node,
+            arguments, node: node,
             output: output)
     }
 
@@ -114,7 +114,7 @@ enum KeyspaceCommands {
     /// difference.
     private static func flush(
         _ client: RedisCommandContext, onlyDatabase: Bool = false, _ arguments: RESPArguments,
-        node: inout Node, output: inout IOBuffer
+        node: Node, output: inout IOBuffer
     ) {
         guard
             arguments.dropFirst().allSatisfy({
@@ -124,7 +124,7 @@ enum KeyspaceCommands {
         let requestKind: PendingCommand.RequestKind = onlyDatabase ? .flushDatabase : .flush
         client.submit(
             PendingCommand(requestKind, .commandReply, isBarrier: true), arguments,
-            node: &node,
+            node: node,
             output: output)
     }
 }

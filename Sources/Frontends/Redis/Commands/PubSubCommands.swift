@@ -11,36 +11,36 @@ enum PubSubCommands {
         RESPCommandSpec(
             "subscribe", -2, "pubsub", "Subscribes to channels.", traits: .allowedWhileSubscribed,
             reach: .channels(from: 1)
-        ) { subscribe($0, to: .channel, $1, node: &$2, output: &$3) },
+        ) { subscribe($0, to: .channel, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "psubscribe", -2, "pubsub", "Subscribes to all channels that match the given patterns.",
             traits: .allowedWhileSubscribed, reach: .channelPatterns
-        ) { subscribe($0, to: .pattern, $1, node: &$2, output: &$3) },
+        ) { subscribe($0, to: .pattern, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "unsubscribe", -1, "pubsub",
             "Unsubscribes from the given channels, or from all channels.",
             traits: .allowedWhileSubscribed
-        ) { unsubscribe($0, from: .channel, $1, node: &$2, output: &$3) },
+        ) { unsubscribe($0, from: .channel, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "punsubscribe", -1, "pubsub",
             "Unsubscribes from the given patterns, or from all patterns.",
             traits: .allowedWhileSubscribed
-        ) { unsubscribe($0, from: .pattern, $1, node: &$2, output: &$3) },
+        ) { unsubscribe($0, from: .pattern, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "ssubscribe", -2, "pubsub", "Subscribes to shard channels.",
             traits: .allowedWhileSubscribed, reach: .channels(from: 1)
-        ) { subscribe($0, to: .shard, $1, node: &$2, output: &$3) },
+        ) { subscribe($0, to: .shard, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "sunsubscribe", -1, "pubsub",
             "Unsubscribes from the given shard channels, or from all of them.",
             traits: .allowedWhileSubscribed
-        ) { unsubscribe($0, from: .shard, $1, node: &$2, output: &$3) },
+        ) { unsubscribe($0, from: .shard, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "spublish", 3, "pubsub",
             "Publishes a message to the subscribers of a shard channel on every node.",
             traits: .fast, reach: .channel, exec: .shardMessage
-        ) { publish($0, toShard: true, $1, node: &$2, output: &$3) },
-        RESPCommandSpec(.publish) { publish($0, $1, node: &$2, output: &$3) },
+        ) { publish($0, toShard: true, $1, node: $2, output: &$3) },
+        RESPCommandSpec(.publish) { publish($0, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "pubsub", -2, "pubsub",
             "Inspects subscriptions: CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB.",
@@ -49,14 +49,14 @@ enum PubSubCommands {
                 Subcommands("numsub shardnumsub", .pubSub, reach: .channels(from: 2)),
             ]
         ) {
-            pubsub($0, $1, node: &$2, output: &$3)
+            pubsub($0, $1, node: $2, output: &$3)
         },
     ]
 
     /// Implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
     private static func subscribe(
         _ client: RedisCommandContext, to kind: Subscriptions.Kind, _ arguments: RESPArguments,
-        node: inout Node, output: inout IOBuffer
+        node: Node, output: inout IOBuffer
     ) {
         if let error = lengthError(in: arguments.dropFirst(), isShard: kind == .shard) {
             return client.reply(error: error, &output)
@@ -76,7 +76,7 @@ enum PubSubCommands {
     /// Implements UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE.
     private static func unsubscribe(
         _ client: RedisCommandContext, from kind: Subscriptions.Kind, _ arguments: RESPArguments,
-        node: inout Node, output: inout IOBuffer
+        node: Node, output: inout IOBuffer
     ) {
         let names =
             arguments.count > 1
@@ -94,7 +94,7 @@ enum PubSubCommands {
     /// completed, so that a subscriber can read what they wrote.
     private static func publish(
         _ client: RedisCommandContext, toShard: Bool = false, _ arguments: RESPArguments,
-        node: inout Node,
+        node: Node,
         output: inout IOBuffer
     ) {
         if let error = lengthError(in: [arguments[1]], isShard: toShard) {
@@ -102,7 +102,7 @@ enum PubSubCommands {
         }
         let command = PendingCommand(
             .publish(channelPrefix: toShard ? Subscriptions.shardPrefix : []), .commandReply)
-        client.submit(command, arguments, node: &node, output: output)
+        client.submit(command, arguments, node: node, output: output)
     }
 
     /// Returns the error for the first channel name or pattern that cannot be sent between nodes.
@@ -118,7 +118,7 @@ enum PubSubCommands {
 
     private static func confirm(
         _ client: RedisCommandContext, _ kind: Subscriptions.Kind, _ verb: String, _ name: [UInt8]?,
-        _ node: borrowing Node, _ output: inout IOBuffer
+        _ node: Node, _ output: inout IOBuffer
     ) {
         let count = node.pubSub.subscriptions.count(of: client.id, inGroupOf: kind)
         let letter = kind == .channel ? "" : kind == .pattern ? "p" : "s"
@@ -132,7 +132,7 @@ enum PubSubCommands {
 
     /// Implements the PUBSUB subcommands.
     private static func pubsub(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
@@ -161,6 +161,6 @@ enum PubSubCommands {
             format = .channels(client.rule(of: arguments))
         }
         let number = client.reserveReply(format)
-        node.pubSub.pollSubscribers(query, number, &node.context)
+        node.pubSub.pollSubscribers(query, number, node.context)
     }
 }

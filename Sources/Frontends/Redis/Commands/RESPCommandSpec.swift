@@ -8,7 +8,7 @@ import GrepvineTransport
 struct RESPCommandSpec: Sendable {
     /// Executes a command, given the client, the arguments, the node and the output buffer.
     typealias Handler =
-        @Sendable (RedisCommandContext, RESPArguments, inout Node, inout IOBuffer) -> Void
+        @Sendable (RedisCommandContext, RESPArguments, Node, inout IOBuffer) -> Void
 
     /// The special treatment that a queued command gets from EXEC.
     enum ExecRole {

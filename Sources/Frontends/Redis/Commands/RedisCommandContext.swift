@@ -61,10 +61,10 @@ struct RedisCommandContext {
 
     /// Sends the requests of a command to the node, subject to back-pressure.
     func submit(
-        _ command: PendingCommand, _ arguments: RESPArguments, node: inout Node,
+        _ command: PendingCommand, _ arguments: RESPArguments, node: Node,
         output: borrowing IOBuffer
     ) {
-        connection.submit(command, arguments, node: &node, output: output)
+        connection.submit(command, arguments, node: node, output: output)
     }
 
     /// Reserves the next position in the reply order. The handler must send exactly one request
@@ -79,39 +79,39 @@ struct RedisCommandContext {
     }
 
     /// Whether no earlier command of the connection keeps one on this key from starting now.
-    func mayStart(on key: Key, _ node: borrowing Node) -> Bool {
+    func mayStart(on key: GrepvineKey, _ node: Node) -> Bool {
         !connection.deferred.hasTransactions
             && (!connection.mayDefer || key.bytes.withUnsafeBytes { node.isKeyIdle($0, for: id) })
     }
 
     /// Sends the request for a reply that was reserved with `reserveReply`.
-    func submit(_ request: Request, _ id: RequestID, node: inout Node) {
-        connection.waitForZone(after: request, id, node: &node)
-        let request = state.tracking == nil ? request : connection.tracked(request, id, node: &node)
+    func submit(_ request: Request, _ id: RequestID, node: Node) {
+        connection.waitForZone(after: request, id, node: node)
+        let request = state.tracking == nil ? request : connection.tracked(request, id, node: node)
         node.handle(.request(request, id, deadline: nil), at: node.now)
     }
 
     /// Writes the reply to EXEC, given the replies of its transaction.
     func finishExec(
-        _ plan: ExecPlan, replies: [CommandReply], node: inout Node, output: inout IOBuffer
+        _ plan: ExecPlan, replies: [CommandReply], node: Node, output: inout IOBuffer
     ) {
-        connection.finishExec(plan, replies: replies, node: &node, output: &output)
+        connection.finishExec(plan, replies: replies, node: node, output: &output)
     }
 
     /// Logs in and replies, as to HELLO if its options are given and otherwise as to AUTH.
     func logIn(
-        _ credentials: Credentials, hello: HelloOptions? = nil, node: inout Node,
+        _ credentials: Credentials, hello: HelloOptions? = nil, node: Node,
         output: inout IOBuffer
     ) {
-        connection.logIn(credentials, hello: hello, node: &node, output: &output)
+        connection.logIn(credentials, hello: hello, node: node, output: &output)
     }
 
     /// Returns the connection to the identity with which it was opened.
-    func logOut(node: inout Node) { connection.openCaller(node: &node) }
+    func logOut(node: Node) { connection.openCaller(node: node) }
 
     /// Returns the error for EXEC if the caller may no longer run one of the queued commands.
-    func refusal(ofQueued commands: [[[UInt8]]], node: inout Node) -> String? {
-        connection.refusal(ofQueued: commands, node: &node)
+    func refusal(ofQueued commands: [[[UInt8]]], node: Node) -> String? {
+        connection.refusal(ofQueued: commands, node: node)
     }
 
     /// Closes the connection once the pending replies are sent.

@@ -10,7 +10,7 @@ enum ScriptingCommands {
     static let specs = evaluationSpecs + managementSpecs
 
     private static let evaluationSpecs = CommandDefinition.scripts.map { command in
-        RESPCommandSpec(command) { evaluate($0, command, $1, node: &$2, output: &$3) }
+        RESPCommandSpec(command) { evaluate($0, command, $1, node: $2, output: &$3) }
     }
 
     private static let managementSpecs: [RESPCommandSpec] = [
@@ -18,7 +18,7 @@ enum ScriptingCommands {
             "script", -2, "scripting", "Manages this node's script cache: LOAD, EXISTS, FLUSH.",
             subcommands: [Subcommands("exists flush kill load", .scripting)], exec: .scriptLoad
         ) {
-            script($0, $1, node: &$2, output: &$3)
+            script($0, $1, node: $2, output: &$3)
         },
         RESPCommandSpec(
             "function", -2, "scripting",
@@ -33,7 +33,7 @@ enum ScriptingCommands {
     /// the script's SHA1 digest.
     private static func evaluate(
         _ client: RedisCommandContext, _ command: CommandDefinition,
-        _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ arguments: RESPArguments, node: Node, output: inout IOBuffer
     ) {
         guard node.context.scriptEngine != nil else {
             return client.reply(error: ScriptError.noEngine, &output)
@@ -52,7 +52,7 @@ enum ScriptingCommands {
         let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
         var transaction = Transaction(.script(text, keys: names, arguments: values))
         (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
-        client.submit(PendingCommand(transaction), arguments, node: &node, output: output)
+        client.submit(PendingCommand(transaction), arguments, node: node, output: output)
     }
 
     /// Returns the error for a call of a script whose number of keys is invalid or, failing that,
@@ -90,7 +90,7 @@ enum ScriptingCommands {
     }
 
     private static func script(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword

@@ -29,14 +29,14 @@ enum ServerCommands {
             subcommands: [
                 Subcommands("get resetstat set", [.admin, .dangerous]), Subcommands("help", []),
             ]
-        ) { ConfigSubcommands.run($0, $1, node: &$2, output: &$3) },
+        ) { ConfigSubcommands.run($0, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "slowlog", -2, "server", "Reads or resets this node's log of slow commands.",
             subcommands: [
                 Subcommands("get len reset", [.admin, .dangerous]), Subcommands("help", []),
             ]
         ) {
-            slowlog($0, $1, node: &$2, output: &$3)
+            slowlog($0, $1, node: $2, output: &$3)
         },
         RESPCommandSpec(
             "latency", -2, "server",
@@ -46,7 +46,7 @@ enum ServerCommands {
                 Subcommands("help", []),
             ]
         ) {
-            latency($0, $1, node: &$2, output: &$3)
+            latency($0, $1, node: $2, output: &$3)
         },
         RESPCommandSpec(
             "monitor", 1, "server",
@@ -64,7 +64,7 @@ enum ServerCommands {
                 Subcommands("deluser setuser", [.admin, .dangerous], traits: .auditedByNode),
                 Subcommands("cat help whoami", []),
             ]
-        ) { ACLSubcommands.run($0, $1, node: &$2, output: &$3) },
+        ) { ACLSubcommands.run($0, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "module", -2, "server", "Returns an empty list for LIST. Modules are not supported.",
             subcommands: [Subcommands("list", [.admin, .dangerous])]
@@ -94,7 +94,7 @@ enum ServerCommands {
     ]
 
     private static func info(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
         output: inout IOBuffer
     ) {
         let sections = arguments.dropFirst().map { String(argument: $0).lowercasedKeyword }
@@ -104,7 +104,7 @@ enum ServerCommands {
     }
 
     private static func time(
-        _ client: RedisCommandContext, _ node: borrowing Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ node: Node, output: inout IOBuffer
     ) {
         let milliseconds = node.now.wall.milliseconds
         client.reply(&output) {
@@ -117,7 +117,7 @@ enum ServerCommands {
     /// Implements WAIT without blocking: an acknowledged write is already on as many replicas as
     /// its consistency level requires. At LOCAL_QUORUM that depends on the key, and may be one.
     private static func wait(
-        _ client: RedisCommandContext, _ node: borrowing Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ node: Node, output: inout IOBuffer
     ) {
         let owners = node.context.topology?.ownersPerPartition ?? 1
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
@@ -136,7 +136,7 @@ enum ServerCommands {
     }
 
     private static func slowlog(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
@@ -188,7 +188,7 @@ enum ServerCommands {
     }
 
     private static func latency(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
@@ -240,7 +240,7 @@ enum ServerCommands {
     }
 
     private static func histogram(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
         _ output: inout IOBuffer
     ) {
         let names = Set(arguments.dropFirst(2).map { String(argument: $0).lowercasedKeyword })

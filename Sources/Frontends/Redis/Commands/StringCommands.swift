@@ -8,22 +8,22 @@ import GrepvineTransport
 enum StringCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(.mget) {
-            DataCommands.read($0, .values, $1, node: &$2, output: $3)
+            DataCommands.read($0, .values, $1, node: $2, output: $3)
         },
-        RESPCommandSpec(.mset) { setPairs($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(.mset) { setPairs($0, $1, node: $2, output: &$3) },
     ]
 
     static func set(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard !SetOptions.needsAtomicCommand(arguments) else {
-            return DataCommands.write(client, arguments, node: &node, output: output)
+            return DataCommands.write(client, arguments, node: node, output: output)
         }
         do throws(RESPArgumentError) {
             let options = try SetOptions(arguments, now: node.now.wall)
             client.submit(
-                PendingCommand(.set(options), .ok), arguments, node: &node,
+                PendingCommand(.set(options), .ok), arguments, node: node,
                 output: output)
         } catch {
             client.reply(error: error.text, &output)
@@ -33,7 +33,7 @@ enum StringCommands {
     /// Implements SETEX and PSETEX.
     static func set(
         _ client: RedisCommandContext, expiring format: ExpiryFormat, _ arguments: RESPArguments,
-        node: inout Node, output: inout IOBuffer
+        node: Node, output: inout IOBuffer
     ) {
         let now = node.now.wall
         guard let time = format.time(arguments[2], now: now) else {
@@ -45,13 +45,13 @@ enum StringCommands {
         }
         let options = SetOptions(valueIndex: 3, expiration: .at(time))
         client.submit(
-            PendingCommand(.set(options), .ok), arguments, node: &node,
+            PendingCommand(.set(options), .ok), arguments, node: node,
             output: output)
     }
 
     /// Implements MSET.
     private static func setPairs(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard arguments.count % 2 == 1 else {
@@ -61,12 +61,12 @@ enum StringCommands {
             return client.reply(error: message, &output)
         }
         let sets = PendingCommand(.setPair, .ok, requestCount: arguments.count / 2)
-        DataCommands.writeKeys(client, sets, arguments, node: &node, output: output)
+        DataCommands.writeKeys(client, sets, arguments, node: node, output: output)
     }
 
     /// Returns the error for the first invalid key or value, so that MSET can fail before it writes
     /// anything.
-    private static func validationError(ofPairs arguments: RESPArguments, _ node: borrowing Node)
+    private static func validationError(ofPairs arguments: RESPArguments, _ node: Node)
         -> String?
     {
         for position in stride(from: 1, to: arguments.count, by: 2) {

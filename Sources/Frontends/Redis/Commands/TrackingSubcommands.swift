@@ -10,7 +10,7 @@ enum TrackingSubcommands {
 
     /// Implements CLIENT TRACKING.
     static func setTracking(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         _ output: inout IOBuffer
     ) {
         do throws(RESPArgumentError) {

@@ -15,7 +15,7 @@ enum TransactionCommands {
         RESPCommandSpec(
             "exec", 1, "transactions", "Runs the queued commands as one atomic transaction.",
             traits: [.runsQueue, .notQueued]
-        ) { exec($0, $1, node: &$2, output: &$3) },
+        ) { exec($0, $1, node: $2, output: &$3) },
         RESPCommandSpec(
             "discard", 1, "transactions", "Discards the queued commands and ends the transaction.",
             traits: [.fast, .notQueued]
@@ -26,7 +26,7 @@ enum TransactionCommands {
             "watch", -2, "transactions",
             "Watches keys, so that the next EXEC is aborted if any of them changes.",
             keys: KeySpec((1, -1, 1)), traits: [.fast, .uncached, .notQueued], access: ([], [])
-        ) { watch($0, $1, node: &$2, output: &$3) },
+        ) { watch($0, $1, node: $2, output: &$3) },
         RESPCommandSpec("unwatch", 1, "transactions", "Stops watching all keys.", traits: .fast) {
             client, _, _, output in
             client.state.watched = nil
@@ -38,7 +38,7 @@ enum TransactionCommands {
     /// EXEC fail.
     static func enqueue(
         _ client: RedisCommandContext, _ spec: RESPCommandSpec?, _ arguments: RESPArguments,
-        unknown: @autoclosure () -> String, node: borrowing Node, output: inout IOBuffer
+        unknown: @autoclosure () -> String, node: Node, output: inout IOBuffer
     ) {
         guard let spec else { return rejectAndAbort(client, unknown(), &output) }
         guard spec.accepts(arguments: arguments.count) else {
@@ -101,7 +101,7 @@ enum TransactionCommands {
     private static let maxWatchedKeys = 100_000
 
     private static func watch(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard client.state.multiState == nil else {
@@ -116,19 +116,19 @@ enum TransactionCommands {
                 error: "ERR a connection can watch at most \(maxWatchedKeys) keys of"
                     + " \(WatchState.maxBytes) bytes in total", &output)
         }
-        watch.keys += arguments.dropFirst().map { Key(Array($0)) }
+        watch.keys += arguments.dropFirst().map { GrepvineKey(Array($0)) }
         client.state.watched = watch
         client.submit(
             PendingCommand(.watch, .watch, requestCount: arguments.count - 1, isBarrier: true),
             arguments,
-            node: &node, output: output)
+            node: node, output: output)
     }
 
     /// Runs the queued commands. Commands on a single key run as one atomic command, which is
     /// cheaper than a transaction, unless it is a watched key without a record (rule C9). A block
     /// that would have to wait for its turn joins the connection's other transactions instead.
     private static func exec(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard let multiState = client.state.multiState else {
@@ -140,7 +140,7 @@ enum TransactionCommands {
             return client.reply(
                 error: "EXECABORT Transaction discarded because of previous errors.", &output)
         }
-        if let error = client.refusal(ofQueued: multiState.commands, node: &node) {
+        if let error = client.refusal(ofQueued: multiState.commands, node: node) {
             return client.reply(error: error, &output)
         }
         // Abort unless WATCH obtained a version for every key.
@@ -158,11 +158,11 @@ enum TransactionCommands {
             let condition = watched.map { AtomicCommand.Condition.hasVersion($0.versions[0]) }
             let atomicCommand = AtomicCommand(batching: atomicCommands, if: condition ?? .always)
             let id = client.reserveReply(.nullableArray, size: multiState.bytes)
-            return client.submit(.atomic(key, atomicCommand), id, node: &node)
+            return client.submit(.atomic(key, atomicCommand), id, node: node)
         }
-        let plan = ExecPlan(multiState.commands, node: &node)
+        let plan = ExecPlan(multiState.commands, node: node)
         guard !plan.dataCommands.isEmpty || watched != nil else {
-            return client.finishExec(plan, replies: [], node: &node, output: &output)
+            return client.finishExec(plan, replies: [], node: node, output: &output)
         }
         var transaction = Transaction(.commands(plan.dataCommands))
         transaction.database = client.state.database
@@ -170,12 +170,14 @@ enum TransactionCommands {
         let versions = zip(watched?.keys ?? [], watched?.versions ?? [])
         transaction.watched = Dictionary(versions) { first, _ in first }
         client.submit(
-            PendingCommand(transaction, .exec(plan)), arguments, node: &node, output: output)
+            PendingCommand(transaction, .exec(plan)), arguments, node: node, output: output)
     }
 
     /// Returns the key and the atomic commands if all queued commands operate on the same single
     /// key, otherwise nil.
-    private static func singleKeyCommands(of multiState: MultiState) -> (Key, [AtomicCommand])? {
+    private static func singleKeyCommands(of multiState: MultiState) -> (
+        GrepvineKey, [AtomicCommand]
+    )? {
         guard multiState.commands.count <= maxSingleKeyCommands else { return nil }
         var key: [UInt8]?
         var atomicCommands: [AtomicCommand] = []
@@ -190,7 +192,7 @@ enum TransactionCommands {
                 reads += definition.elements == .values ? command.count - 2 : 1
             }
         }
-        return reads <= maxSingleKeyReads ? key.map { (Key($0), atomicCommands) } : nil
+        return reads <= maxSingleKeyReads ? key.map { (GrepvineKey($0), atomicCommands) } : nil
     }
 
     /// A block that can return its key's value more often runs as a transaction, whose reply need

@@ -30,7 +30,7 @@ extension MCPTool {
                         "key": .string, "version": .string, "content_type": .string,
                         "value": .string, "truncated": .boolean, "reason": .string,
                     ]))
-        ]), makeRun: { arguments throws(Failure) in try MCPChanges(arguments) })
+        ]), makeRun: { arguments throws(GrepvineFailure) in try MCPChanges(arguments) })
 }
 
 /// A read of the change feed from a cursor until it has caught up or the result is full. Only whole
@@ -39,7 +39,7 @@ struct MCPChanges: MCPToolRun {
     private struct Item {
         let kind: String
         var key: String?
-        var version: Version?
+        var version: GrepvineVersion?
         var contentType: String?
         var value: MCPExcerpt?
         var gap: GrepvineGap?
@@ -60,7 +60,7 @@ struct MCPChanges: MCPToolRun {
     /// The time after which a call returns what it has, although the feed has not caught up.
     private static let maxDuration = Duration.seconds(10)
 
-    init(_ arguments: MCPArguments) throws(Failure) {
+    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
         cursor = arguments.cursor
         query.start = cursor.map(GrepvineFeedStart.cursor) ?? .now
         query.prefix = try arguments.keyBytes("prefix")
@@ -76,9 +76,13 @@ struct MCPChanges: MCPToolRun {
 
     func start() -> MCPToolStep { .send(.changes(query)) }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+        -> MCPToolStep
+    {
         guard !isClosing else { return .finish(result) }
-        guard case .changes(let batch) = response else { throw Failure(unexpected: response) }
+        guard case .changes(let batch) = response else {
+            throw GrepvineFailure(unexpected: response)
+        }
         let new = batch.events.compactMap(Self.item)
         let fits =
             items.count + new.count <= query.maxBatchEvents

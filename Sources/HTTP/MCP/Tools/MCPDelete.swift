@@ -5,27 +5,28 @@ import GrepvineSearch
 
 /// The deletion of one key, optionally at a version.
 struct MCPKeyDelete: MCPToolRun {
-    private let key: Key
-    private let version: Version?
+    private let key: GrepvineKey
+    private let version: GrepvineVersion?
 
-    init(_ arguments: MCPArguments) throws(Failure) {
+    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
         (key, version) = (try arguments.key(), try arguments.version())
         let query = try arguments.grep([.content, .age]).query
-        guard query.pattern.isEmpty, query.filter == DocumentFilter() else {
+        guard query.pattern.isEmpty, query.filter == GrepFilter() else {
             throw .badArgument("patterns and filters apply to a prefix, not to a key")
         }
     }
 
     func start() -> MCPToolStep { Self.delete(key, at: version) }
 
-    fileprivate static func delete(_ key: Key, at version: Version?) -> MCPToolStep {
+    fileprivate static func delete(_ key: GrepvineKey, at version: GrepvineVersion?) -> MCPToolStep
+    {
         guard let version else { return .send(.delete(key, .quorum)) }
         let precondition = VersionPrecondition(required: .versions([version]))
         let command = AtomicCommand(batching: [AtomicCommand("del")], if: .meets(precondition))
         return .send(.atomic(key, command))
     }
 
-    func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+    func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure) -> MCPToolStep {
         switch WriteOutcome(response) {
         case .applied(_, let existed): .finish(MCPResult(deleted: existed ? 1 : 0, MCPCoverage()))
         case .unmet: throw MCPWrite.changed.with(.notApplied)
@@ -48,7 +49,7 @@ struct MCPPrefixDelete: MCPToolRun {
     static let maxKeys = 1000
     private static let maxDuration = Duration.seconds(10)
 
-    init(_ arguments: MCPArguments) throws(Failure) {
+    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
         let prefix = try arguments.keyBytes("prefix")
         guard !prefix.isEmpty else { throw .badArgument("prefix must not be empty") }
         guard arguments.text("version") == nil else {
@@ -63,13 +64,15 @@ struct MCPPrefixDelete: MCPToolRun {
         if grep.testsContent {
             (listing.query.options, listing.query.output) = (grep.query.options, .keys)
         }
-        isFiltered = grep.testsContent || grep.query.filter != DocumentFilter()
+        isFiltered = grep.testsContent || grep.query.filter != GrepFilter()
         list = MCPList(listing)
     }
 
     mutating func start() -> MCPToolStep { list.start() }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+        -> MCPToolStep
+    {
         guard let index = next else {
             let step: MCPToolStep
             do { step = try list.receive(response, elapsed: elapsed) } catch {
@@ -84,7 +87,7 @@ struct MCPPrefixDelete: MCPToolRun {
         case .unmet: hasChangedKeys = true
         case .failed(let failure):
             let key = MCPKeyText.excerpt(list.listing.page.keys[index].key)
-            throw Failure(
+            throw GrepvineFailure(
                 failure.code,
                 cause: "\(deleted) keys were deleted, then \(key) failed: \(failure.cause)",
                 outcome: deleted == 0 ? failure.outcome : .partial)

@@ -28,7 +28,7 @@ extension MCPTool {
             "counts": .array(of: .object(["value": .string, "count": .integer])),
             "ungrouped": .integer.described("Hits without a value at the path of count_by."),
         ]),
-        makeRun: { arguments throws(Failure) in try MCPGrep(arguments) })
+        makeRun: { arguments throws(GrepvineFailure) in try MCPGrep(arguments) })
 
     /// The schema of a hit. It names the members only in its description, because the official
     /// Python client takes longer to validate them than the cluster takes to search.
@@ -43,8 +43,8 @@ extension MCPTool {
 struct MCPGrep: MCPToolRun {
     private struct Document {
         let key: String
-        let version: Version
-        let time: WallTime
+        let version: GrepvineVersion
+        let time: GrepvineTime
         let count: Int
         let encodings: GrepEncodings
         let lines: [(number: Int, isMatch: Bool, excerpt: MCPExcerpt)]
@@ -59,7 +59,7 @@ struct MCPGrep: MCPToolRun {
     private var summary = GrepSummary()
     private let includesTimes: Bool
 
-    init(_ arguments: MCPArguments) throws(Failure) {
+    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
         let grep = try arguments.grep(GrepOption.Role.allCases, defaultPattern: nil)
         (query, includesTimes) = (grep.query, grep.includesTimes)
         if arguments.text("order") == "newest" { query.order = .newestFirst }
@@ -76,11 +76,13 @@ struct MCPGrep: MCPToolRun {
 
     func start() -> MCPToolStep { .send(.grep(query)) }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+        -> MCPToolStep
+    {
         if case .topology(let topology) = response, let position {
             return finish(GrepCursor.text(at: position, of: query, cluster: topology.clusterID))
         }
-        guard case .hits(let batch) = response else { throw Failure(unexpected: response) }
+        guard case .hits(let batch) = response else { throw GrepvineFailure(unexpected: response) }
         for index in batch.hits.indices where !isFull { add(index, of: batch.hits) }
         let hasAge = query.filter.newerThan != nil || query.filter.olderThan != nil
         guard let last = batch.summary else {

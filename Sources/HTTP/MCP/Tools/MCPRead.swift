@@ -25,7 +25,7 @@ extension MCPTool {
             "encodings": .array(of: .string),
             "encoding": .enumeration(["text", "base64", "escaped"]), "expires_at": .string.orNull,
             "first_line": .integer, "last_line": .integer, "total_lines": .integer,
-        ]), makeRun: { arguments throws(Failure) in try MCPRead(arguments) })
+        ]), makeRun: { arguments throws(GrepvineFailure) in try MCPRead(arguments) })
 
     private static let lineNumbers = 1...Int(Int32.max)
 }
@@ -33,14 +33,14 @@ extension MCPTool {
 /// A read at QUORUM of a range of lines. The cursor is a version and a byte offset, so it also
 /// continues within a line that exceeds the size of a result.
 struct MCPRead: MCPToolRun {
-    private let key: Key
+    private let key: GrepvineKey
     private let lines: ClosedRange<Int>
-    private var cursor: (version: Version, offset: Int)?
+    private var cursor: (version: GrepvineVersion, offset: Int)?
     private var decoding: DecodedRead?
 
     private static let maxLines = 2000
 
-    init(_ arguments: MCPArguments) throws(Failure) {
+    init(_ arguments: MCPArguments) throws(GrepvineFailure) {
         key = try arguments.key()
         let first = arguments.integer("first_line") ?? 1
         let last = arguments.integer("last_line") ?? .max
@@ -48,7 +48,8 @@ struct MCPRead: MCPToolRun {
         lines = first...last
         if arguments.values["decode"] != .bool(false) { decoding = DecodedRead(key) }
         guard let parts = arguments.cursor?.split(separator: "+") else { return }
-        guard parts.count == 2, let version = Version(parts[0]), let offset = Int(parts[1]) else {
+        guard parts.count == 2, let version = GrepvineVersion(parts[0]), let offset = Int(parts[1])
+        else {
             throw Self.badCursor
         }
         cursor = (version, offset)
@@ -56,9 +57,11 @@ struct MCPRead: MCPToolRun {
 
     func start() -> MCPToolStep { .send(.get(key, .quorum)) }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+        -> MCPToolStep
+    {
         switch try decoding?.receive(response) {
-        case nil: return try finish(Entry(document: response, of: key))
+        case nil: return try finish(GrepvineEntry(document: response, of: key))
         case .send(let request): return .send(request)
         case .decode(let entry): return .decode(entry)
         case .finish(let found):
@@ -71,12 +74,12 @@ struct MCPRead: MCPToolRun {
 
     /// Returns whether a page is shown with escapes. Stored bytes are in Base64 instead, so that
     /// they can be written back.
-    private func needsEscapes(_ page: ArraySlice<UInt8>, of entry: Entry) -> Bool {
+    private func needsEscapes(_ page: ArraySlice<UInt8>, of entry: GrepvineEntry) -> Bool {
         (!encodings.isEmpty || entry.contentType.isCollection)
             && String(validating: page, as: UTF8.self) == nil
     }
 
-    private func finish(_ entry: Entry) throws(Failure) -> MCPToolStep {
+    private func finish(_ entry: GrepvineEntry) throws(GrepvineFailure) -> MCPToolStep {
         guard cursor?.version ?? entry.version == entry.version else {
             throw .preconditionFailed("the document has changed; read it again without the cursor")
         }
@@ -111,7 +114,8 @@ struct MCPRead: MCPToolRun {
     }
 
     private func result(
-        _ entry: Entry, _ page: [UInt8], from first: Int, of total: Int, _ coverage: MCPCoverage
+        _ entry: GrepvineEntry, _ page: [UInt8], from first: Int, of total: Int,
+        _ coverage: MCPCoverage
     ) -> MCPResult {
         var lines = page.split(separator: 10, omittingEmptySubsequences: false)
         let isEscaped = needsEscapes(page[...], of: entry)
@@ -147,17 +151,17 @@ struct MCPRead: MCPToolRun {
         return ["\(extent) (\(encodings)). To edit or write it, read it with decode: false."]
     }
 
-    private static let badCursor = Failure(
+    private static let badCursor = GrepvineFailure(
         .badCursor, "the cursor is corrupt or belongs to a read of other lines")
 }
 
-extension Entry {
+extension GrepvineEntry {
     /// Returns the document in the response to a get. Throws if there is none, or a collection.
-    init(document response: Response, of key: Key) throws(Failure) {
-        guard case .entry(let found) = response else { throw Failure(unexpected: response) }
+    init(document response: Response, of key: GrepvineKey) throws(GrepvineFailure) {
+        guard case .entry(let found) = response else { throw GrepvineFailure(unexpected: response) }
         guard let entry = found else { throw .notFound(key) }
         guard !entry.contentType.isCollection else {
-            throw Failure(
+            throw GrepvineFailure(
                 .wrongType,
                 "the key holds a Redis \(entry.contentType.redisName), whose elements only grep"
                     + " and a read with decode can show")
@@ -166,7 +170,7 @@ extension Entry {
     }
 }
 
-extension ContentType {
+extension GrepvineContentType {
     /// The name of the type in a result: `text`, `json`, `bytes`, or that of a collection.
     var documentType: String {
         isCollection ? redisName : self == .text ? "text" : self == .json ? "json" : "bytes"

@@ -13,13 +13,13 @@ struct MCPWrite: MCPToolRun {
 
     private enum Stage { case rule, read, write }
 
-    private let key: Key
+    private let key: GrepvineKey
     private let change: Change
     /// The version that the caller requires.
-    private let version: Version?
+    private let version: GrepvineVersion?
     private var mustBeAbsent = false
-    private var requestedType: ContentType?
-    private var defaultType = ContentType.text
+    private var requestedType: GrepvineContentType?
+    private var defaultType = GrepvineContentType.text
     private var lifetime: PrefixRule.Lifetime?
     private var rule = PrefixRule()
     private var stage = Stage.rule
@@ -29,7 +29,7 @@ struct MCPWrite: MCPToolRun {
     static let maxAttempts = 100
     private static let maxDuration = Duration.seconds(10)
 
-    init(writing arguments: MCPArguments) throws(Failure) {
+    init(writing arguments: MCPArguments) throws(GrepvineFailure) {
         (key, version) = (try arguments.key(), try arguments.version())
         var content = arguments.bytes("content")
         if arguments.text("encoding") == "base64" {
@@ -43,7 +43,7 @@ struct MCPWrite: MCPToolRun {
         guard !mustBeAbsent || version == nil else {
             throw .badArgument("if_absent and version are mutually exclusive")
         }
-        requestedType = [ContentType.text, .json, .bytes].first {
+        requestedType = [GrepvineContentType.text, .json, .bytes].first {
             $0.documentType == arguments.text("content_type")
         }
         guard let ttl = arguments.text("ttl") else { return }
@@ -53,7 +53,7 @@ struct MCPWrite: MCPToolRun {
         }
     }
 
-    init(editing arguments: MCPArguments) throws(Failure) {
+    init(editing arguments: MCPArguments) throws(GrepvineFailure) {
         (key, version) = (try arguments.key(), try arguments.version())
         change = .edit(
             try TextEdit(
@@ -63,12 +63,16 @@ struct MCPWrite: MCPToolRun {
 
     func start() -> MCPToolStep { .send(.prefixRule(key)) }
 
-    mutating func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+    mutating func receive(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
+        -> MCPToolStep
+    {
         guard stage != .write else { return try conclude(response, elapsed: elapsed) }
-        do throws(Failure) {
-            guard stage == .rule else { return try write(over: Entry(document: response, of: key)) }
+        do throws(GrepvineFailure) {
+            guard stage == .rule else {
+                return try write(over: GrepvineEntry(document: response, of: key))
+            }
             guard case .prefixRule(let found) = response else {
-                throw Failure(unexpected: response)
+                throw GrepvineFailure(unexpected: response)
             }
             rule = found
             if case .replace(let value) = change, version == nil { return try write(value, nil) }
@@ -83,7 +87,7 @@ struct MCPWrite: MCPToolRun {
         return .send(.get(key, .quorum))
     }
 
-    private mutating func write(over entry: Entry) throws(Failure) -> MCPToolStep {
+    private mutating func write(over entry: GrepvineEntry) throws(GrepvineFailure) -> MCPToolStep {
         guard version ?? entry.version == entry.version else { throw Self.changed }
         switch change {
         case .replace(let value): return try write(value, entry)
@@ -95,7 +99,9 @@ struct MCPWrite: MCPToolRun {
     }
 
     /// Returns the write of a value, which replaces `entry` or is independent of the old value.
-    private mutating func write(_ value: [UInt8], _ entry: Entry?) throws(Failure) -> MCPToolStep {
+    private mutating func write(_ value: [UInt8], _ entry: GrepvineEntry?) throws(GrepvineFailure)
+        -> MCPToolStep
+    {
         var value = value
         let plan: DocumentPlan
         do throws(SchemaViolation) {
@@ -109,7 +115,7 @@ struct MCPWrite: MCPToolRun {
                 rule: (rule.lifetime?.duration, schema))
             value = try plan.check(value) ?? value
         } catch {
-            throw Failure(Failure.Code(rawValue: error.code), error.reason)
+            throw GrepvineFailure(GrepvineFailure.Code(rawValue: error.code), error.reason)
         }
         let (type, expiration) = (plan.type, plan.expiration)
         (stage, attempts) = (.write, attempts + 1)
@@ -122,13 +128,13 @@ struct MCPWrite: MCPToolRun {
         return .send(.atomic(key, AtomicCommand(batching: [command], if: .meets(precondition))))
     }
 
-    private mutating func conclude(_ response: Response, elapsed: Duration) throws(Failure)
+    private mutating func conclude(_ response: Response, elapsed: Duration) throws(GrepvineFailure)
         -> MCPToolStep
     {
         switch WriteOutcome(response) {
         case .applied(let written, _): return .finish(result(written))
         case .unmet where mustBeAbsent:
-            throw Failure.preconditionFailed("the key already exists").with(.notApplied)
+            throw GrepvineFailure.preconditionFailed("the key already exists").with(.notApplied)
         case .unmet where version != nil: throw Self.changed.with(.notApplied)
         case .unmet: break
         case .failed(let failure):
@@ -137,14 +143,14 @@ struct MCPWrite: MCPToolRun {
             }
         }
         guard attempts < Self.maxAttempts, elapsed < Self.maxDuration else {
-            throw Failure(
+            throw GrepvineFailure(
                 .conflict, cause: "other clients changed the document in \(attempts) attempts",
                 outcome: .notApplied)
         }
         return read()
     }
 
-    private func result(_ written: Version) -> MCPResult {
+    private func result(_ written: GrepvineVersion) -> MCPResult {
         let name = MCPKeyText.encoded(key.bytes)
         let action =
             replacements.map { "Replaced \($0) \($0 == 1 ? "occurrence" : "occurrences") in" }
@@ -155,18 +161,18 @@ struct MCPWrite: MCPToolRun {
         }
     }
 
-    static let changed = Failure.preconditionFailed(
+    static let changed = GrepvineFailure.preconditionFailed(
         "the document no longer has that version, so it must be read again")
 }
 
 /// The meaning of the response to a set, a delete or a conditional batch of one such command.
 enum WriteOutcome {
     /// The write took effect. `existed` is false for a delete of a key that had no value.
-    case applied(Version, existed: Bool)
+    case applied(GrepvineVersion, existed: Bool)
     /// The precondition did not hold.
     case unmet
     /// The message says whether the write may have been applied.
-    case failed(Failure)
+    case failed(GrepvineFailure)
 
     init(_ response: Response) {
         switch response {
@@ -177,11 +183,11 @@ enum WriteOutcome {
                 self = .applied(version, existed: true)
                 return
             }
-            let code: Failure.Code = cause == .tooLarge ? .tooLarge : .badRequest
+            let code: GrepvineFailure.Code = cause == .tooLarge ? .tooLarge : .badRequest
             let message = text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text
-            self = .failed(Failure(code, message).with(.notApplied))
+            self = .failed(GrepvineFailure(code, message).with(.notApplied))
         default:
-            var failure = Failure(unexpected: response)
+            var failure = GrepvineFailure(unexpected: response)
             failure = failure.with(failure.outcome)
             if !failure.isDefinite { failure.message += ", so read the key before trying again" }
             self = .failed(failure)

@@ -7,24 +7,25 @@ extension ChangeQuery {
 
     /// Returns the query as a stream runs it: with bounded batches, and with the relative age of a
     /// followed grep converted to a time. Throws for an option that has no meaning in a stream.
-    func validated(at now: WallTime) throws(Failure) -> ChangeQuery {
+    func validated(at now: GrepvineTime) throws(GrepvineFailure) -> ChangeQuery {
         var query = self
         query.maxBatchEvents = min(max(1, maxBatchEvents), Self.batchLimits.events)
         query.maxBatchBytes = min(max(1, maxBatchBytes), Self.batchLimits.bytes)
         query.restriction = restriction ?? grep?.restriction
         let length = (grep?.keyPrefix ?? prefix).count
-        guard length <= Key.maxLength else {
-            throw Failure(.tooLarge, "prefix is \(length) bytes, the limit is \(Key.maxLength)")
+        guard length <= GrepvineKey.maxLength else {
+            throw GrepvineFailure(
+                .tooLarge, "prefix is \(length) bytes, the limit is \(GrepvineKey.maxLength)")
         }
         guard var grep else { return query }
         if let option = meaninglessOption(of: grep) {
-            throw Failure(.badRequest, "a followed grep cannot have \(option)")
+            throw GrepvineFailure(.badRequest, "a followed grep cannot have \(option)")
         }
         try grep.checkLimits()
         do throws(PatternError) {
             _ = try LineMatcher(grep)
         } catch {
-            throw Failure(.badPattern, error.description)
+            throw GrepvineFailure(.badPattern, error.description)
         }
         grep.filter.resolveAges(at: now)
         (grep.consistency, grep.partitions) = (.one, nil)

@@ -33,9 +33,9 @@ package final class ChangeStream {
     // The reader's progress.
     /// The sources, sorted by node.
     package var sources: [FeedSource] = []
-    private let openedAt: WallTime
-    var readAt: WallTime
-    private var lastFlush = Version.zero
+    private let openedAt: GrepvineTime
+    var readAt: GrepvineTime
+    private var lastFlush = GrepvineVersion.zero
     /// See `FeedCursor.startIntersection`. It is final once the reader has a cursor.
     private var startIntersection: Int
     var delivered: DeliveredStates
@@ -60,7 +60,7 @@ package final class ChangeStream {
     /// Whether the reader has, or finds in `output`, everything that precedes the journals.
     private var hasCursor: Bool
     /// The failure with which the next poll is answered, after which the stream is closed.
-    var failure: Failure?
+    var failure: GrepvineFailure?
     /// Whether the front end encodes each batch in parts while its reader reads, and itself closes
     /// the stream of a reader that has stopped.
     var isStreamed = false
@@ -70,7 +70,7 @@ package final class ChangeStream {
     /// Opens a stream for a validated query. `request` is answered when the start is fixed.
     init(
         _ query: ChangeQuery, from cursor: FeedCursor?, id: UInt64, _ request: RequestID,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) {
         let now = context.now
         (self.id, session, self.query) = (id, request.session, query)
@@ -99,22 +99,22 @@ package final class ChangeStream {
 
     private func idleTime(at now: Instant) -> Duration { isPolled ? .zero : now - lastReply.at }
 
-    func isIdle(_ context: borrowing NodeContext) -> Bool {
+    func isIdle(_ context: NodeContext) -> Bool {
         !isStreamed && idleTime(at: context.now.instant) >= context.timeouts.idleStream
     }
 
     /// Registers the reader's request for the next batch. An earlier one is answered first.
-    func beginPoll(_ request: RequestID, _ context: inout NodeContext) {
-        reply(&context)
+    func beginPoll(_ request: RequestID, _ context: NodeContext) {
+        reply(context)
         poll = (request, context.now.instant + Self.pollTime)
-        releaseSentBatch(&context)
+        releaseSentBatch(context)
     }
 
     /// Does all the work that is possible now. Returns false if the stream has ended.
-    func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica) -> Bool {
+    func step(_ context: NodeContext, _ replica: LocalReplica) -> Bool {
         guard let topology = context.topology else { return true }
-        if failure == nil { advance(in: topology, &context, replica) }
-        countMemory(&context)
+        if failure == nil { advance(in: topology, context, replica) }
+        countMemory(context)
         guard let poll else { return true }
         if let failure {
             self.poll = nil
@@ -126,14 +126,14 @@ package final class ChangeStream {
         let hasNews =
             !output.isEmpty && !isFilling || !lastReply.isCaughtUp && isCaughtUp(context)
             || lastReply.missingPartitions != review.missingPartitions
-        if !isStarting, hasNews || poll.due <= context.now.instant { reply(&context) }
+        if !isStarting, hasNews || poll.due <= context.now.instant { reply(context) }
         return true
     }
 
     /// Releases everything that the stream holds on any node.
-    func close(_ context: inout NodeContext) {
-        reply(&context)
-        for index in sources.indices { sources[index].unsubscribe(&context) }
+    func close(_ context: NodeContext) {
+        reply(context)
+        for index in sources.indices { sources[index].unsubscribe(context) }
         cancelSearch()
         reopenWindow()
         (payloads, sent) = ([], (0, []))
@@ -142,33 +142,33 @@ package final class ChangeStream {
     }
 
     private func advance(
-        in topology: Topology, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        in topology: Topology, _ context: NodeContext, _ replica: LocalReplica
     ) {
         reads.hasNewRequests = false
         adopt(topology)
-        for index in sources.indices { sources[index].checkTimeout(&context) }
-        drainQueue(in: topology, &context, replica)
+        for index in sources.indices { sources[index].checkTimeout(context) }
+        drainQueue(in: topology, context, replica)
         if isStarting {
-            requestBatches(&context)
-            guard fixStart(&context) else { return }
+            requestBatches(context)
+            guard fixStart(context) else { return }
         }
-        updateWitnesses(in: topology, &context)
+        updateWitnesses(in: topology, context)
         guard queue.isEmpty else { return }
         if phase == .existing {
-            continueExisting(in: topology, &context)
+            continueExisting(in: topology, context)
         } else {
             removeDepartedSources(in: topology, context)
-            requestBatches(&context)
+            requestBatches(context)
         }
     }
 
     /// A reader that stops when it has caught up must first have had the chance to gain witnesses.
-    private func isCaughtUp(_ context: borrowing NodeContext) -> Bool {
+    private func isCaughtUp(_ context: NodeContext) -> Bool {
         phase == .following && queue.isEmpty && !probes.delaysReader && hasReadAll(context)
     }
 
     /// Whether every journal that can be read has been read to its end.
-    private func hasReadAll(_ context: borrowing NodeContext) -> Bool {
+    private func hasReadAll(_ context: NodeContext) -> Bool {
         sources.allSatisfy { source in
             switch source.availability(context) {
             case .pending: false
@@ -179,7 +179,7 @@ package final class ChangeStream {
     }
 
     /// Answers the poll, if there is one, with the output.
-    private func reply(_ context: inout NodeContext) {
+    private func reply(_ context: NodeContext) {
         guard let request = poll.take()?.request, let topology = context.topology else { return }
         let cursor = FeedCursor(
             epoch: review.epoch, readAt: readAt, lastFlush: lastFlush,
@@ -200,7 +200,7 @@ extension ChangeStream {
     func index(of node: NodeID) -> Int? { sources.firstIndex { $0.node == node } }
 
     /// Whether the node is a member, or has left and is still reachable, as it is for a short time.
-    private func isRelevant(_ node: NodeID, _ context: borrowing NodeContext) -> Bool {
+    private func isRelevant(_ node: NodeID, _ context: NodeContext) -> Bool {
         context.topology?.position(of: node) != nil || context.isReachable(node)
     }
 
@@ -220,30 +220,30 @@ extension ChangeStream {
 
     /// Forgets the nodes that have left. The review that found them unavailable has already
     /// made witnesses of the journals that continue theirs.
-    private func removeDepartedSources(in topology: Topology, _ context: borrowing NodeContext) {
+    private func removeDepartedSources(in topology: Topology, _ context: NodeContext) {
         guard sources.count > topology.members.count else { return }
         sources.removeAll { !isRelevant($0.node, context) }
     }
 
-    private func requestBatches(_ context: inout NodeContext) {
+    private func requestBatches(_ context: NodeContext) {
         // A short entry takes several times its size once it is queued.
         let share = context.budget.isShort ? 0 : fairShare / 16 / max(1, sources.count)
         let freeBytes = min(max(share, 2 << 10), 1 << 20)
-        reserveNextEntry(above: freeBytes, &context)
+        reserveNextEntry(above: freeBytes, context)
         for index in sources.indices where !isStarting || sources[index].progress == nil {
             sources[index].requestBatch(
                 JournalSubscribeMessage(
                     filter: ChangeFilter(query), start: isStarting ? .head : .oldest),
-                slot: slot, freeBytes: freeBytes, &context)
+                slot: slot, freeBytes: freeBytes, context)
         }
     }
 
     /// Reserves memory for the large entry that was announced first. One is fetched at a time.
-    private func reserveNextEntry(above freeBytes: Int, _ context: inout NodeContext) {
+    private func reserveNextEntry(above freeBytes: Int, _ context: NodeContext) {
         var large: [Int] = []
         for index in sources.indices where sources[index].next.bytes > 0 {
             guard context.isReachable(sources[index].node) else {
-                sources[index].unsubscribe(&context)
+                sources[index].unsubscribe(context)
                 continue
             }
             if sources[index].reservedBytes > 0 { return }
@@ -252,11 +252,11 @@ extension ChangeStream {
         guard let index = large.min(by: { sources[$0].next.since < sources[$1].next.since })
         else { return }
         let bytes = sources[index].next.bytes
-        if reserve(bytes, mayWait: true, &context) { sources[index].reservedBytes = bytes }
+        if reserve(bytes, mayWait: true, context) { sources[index].reservedBytes = bytes }
     }
 
     package func receive(
-        _ batch: JournalBatchMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext
+        _ batch: JournalBatchMessage, _ envelope: MessageEnvelope, _ context: NodeContext
     ) {
         guard let index = index(of: envelope.sender),
             sources[index].subscription == envelope.request
@@ -266,17 +266,18 @@ extension ChangeStream {
             guard sources[index].accept(batch, at: context.now.instant) else { return }
             let clock = HybridTimestamp(rawValue: envelope.header.clock)
             queue.append(batch, from: envelope.sender, clock: clock)
-        case .closed: sources[index].unsubscribe(&context)
+        case .closed: sources[index].unsubscribe(context)
         case .overloaded:
             context.metrics.feed.failedSubscriptions += 1
-            sources[index].fail(retryingAfter: context.timeouts.retry, &context)
+            sources[index].fail(retryingAfter: context.timeouts.retry, context)
             // A new stream is refused, so that its reader backs off. An established one retries.
             guard sources[index].coverage == nil else { return }
             let name = context.name(of: envelope.sender)
-            failure = Failure(.overloaded, "node \(name) has too many readers of its changes")
+            failure = GrepvineFailure(
+                .overloaded, "node \(name) has too many readers of its changes")
         case .invalid:
             let name = context.name(of: envelope.sender)
-            failure = Failure(.badPattern, "node \(name) cannot compile the query")
+            failure = GrepvineFailure(.badPattern, "node \(name) cannot compile the query")
         }
     }
 
@@ -288,7 +289,7 @@ extension ChangeStream {
     /// Fixes the start once the members have reported the ends of their journals. The stream waits
     /// longer for a slow member if a partition would have no witness without it. The stream fails
     /// if such a partition remains and this node is cut off from the majority.
-    private func fixStart(_ context: inout NodeContext) -> Bool {
+    private func fixStart(_ context: NodeContext) -> Bool {
         guard case .starting(let since) = phase else { return true }
         let absent = sources.filter { $0.progress == nil }
         if !absent.isEmpty {
@@ -303,14 +304,14 @@ extension ChangeStream {
                 // The stream would begin with a gap, which another node can probably avoid.
                 guard absent.count * 2 < sources.count else {
                     let cause = "this node cannot reach any owner of \(uncovered) partitions"
-                    failure = Failure(.unavailable, cause)
+                    failure = GrepvineFailure(.unavailable, cause)
                     return false
                 }
             }
         }
         // Starting at an end that is reported later would skip the changes made until then.
         for index in sources.indices where sources[index].progress == nil {
-            sources[index].unsubscribe(&context)
+            sources[index].unsubscribe(context)
         }
         phase = query.start == .existing ? .existing : .following
         return true
@@ -319,7 +320,7 @@ extension ChangeStream {
     /// Applies the start of a batch, which may replace what is known about its journal.
     func begin(
         _ batch: JournalBatchMessage, clock: HybridTimestamp, at index: Int, in topology: Topology,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) {
         // The batch may end a witness's interval, which has first to serve the other journals.
         if sources[index].coverage != nil { addWitnesses(in: topology) }
@@ -346,19 +347,19 @@ extension ChangeStream {
 
     /// Moves items from the queue to the output, until one is undecided or the output is full.
     private func drainQueue(
-        in topology: Topology, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        in topology: Topology, _ context: NodeContext, _ replica: LocalReplica
     ) {
         repeat {
-            finishInspection(in: topology, &context)
-            while let item = queue.first, take(item, in: topology, &context) { queue.removeFirst() }
-        } while window.isEmpty && openWindow(in: topology, &context)
+            finishInspection(in: topology, context)
+            while let item = queue.first, take(item, in: topology, context) { queue.removeFirst() }
+        } while window.isEmpty && openWindow(in: topology, context)
         guard inspection == nil, !window.isEmpty else { return }
-        requestReads(&context, replica)
-        if phase == .following { searchUnsearched(in: topology, &context) }
+        requestReads(context, replica)
+        if phase == .following { searchUnsearched(in: topology, context) }
     }
 
     /// Sets the stage of a candidate that the reader needs.
-    func prepare(_ candidate: FeedCandidate, _ context: borrowing NodeContext) {
+    func prepare(_ candidate: FeedCandidate, _ context: NodeContext) {
         candidate.expireIfDue(at: context.now.wall)
         let state = candidate.state
         if query.grep != nil {
@@ -371,9 +372,9 @@ extension ChangeStream {
     }
 
     /// Discards the unread items of a source, which are requested again after a delay.
-    private func rewind(_ node: NodeID, _ context: inout NodeContext) {
+    private func rewind(_ node: NodeID, _ context: NodeContext) {
         guard let index = index(of: node) else { return }
-        sources[index].fail(retryingAfter: context.timeouts.retry, &context)
+        sources[index].fail(retryingAfter: context.timeouts.retry, context)
         queue.removeAll(from: node)
         reopenWindow()
     }
@@ -385,7 +386,7 @@ extension ChangeStream {
         (window, reads) = ([], FeedReads())
     }
 
-    private func emit(_ event: ChangeEvent, _ context: inout NodeContext) {
+    private func emit(_ event: ChangeEvent, _ context: NodeContext) {
         switch event {
         case .change, .hit: context.metrics.feed.events += 1
         case .gap(let gap): context.metrics.feed.gaps[gap.reason, default: 0] += 1
@@ -398,7 +399,7 @@ extension ChangeStream {
     }
 
     /// Begins to decide the next candidates. Returns false if the queue does not start with one.
-    private func openWindow(in topology: Topology, _ context: inout NodeContext) -> Bool {
+    private func openWindow(in topology: Topology, _ context: NodeContext) -> Bool {
         guard case .candidate? = queue.first?.content else { return false }
         let sizes = Self.windowSizes
         let size = min(max(query.maxBatchEvents, sizes.lowerBound), sizes.upperBound)
@@ -419,7 +420,7 @@ extension ChangeStream {
                 candidate.stage = .inspecting
             }
         }
-        beginInspection(in: topology, &context)
+        beginInspection(in: topology, context)
         return true
     }
 
@@ -429,7 +430,7 @@ extension ChangeStream {
     }
 
     /// Applies the first item to the output and the cursor. Returns false if it has to wait.
-    private func take(_ item: FeedQueue.Item, in topology: Topology, _ context: inout NodeContext)
+    private func take(_ item: FeedQueue.Item, in topology: Topology, _ context: NodeContext)
         -> Bool
     {
         let index = item.source.flatMap(index(of:))
@@ -437,7 +438,7 @@ extension ChangeStream {
         case .batchStart(let batch, let clock):
             if let index { begin(batch, clock: clock, at: index, in: topology, context) }
             if batch.followsHole, context.configuration.plantedBugs.contains(.needlessGaps) {
-                emit(.gap(GrepvineGap(reason: .lost, partitions: 1)), &context)
+                emit(.gap(GrepvineGap(reason: .lost, partitions: 1)), context)
             }
         case .batchEnd(let batch):
             guard let index else { break }
@@ -446,14 +447,14 @@ extension ChangeStream {
             if batch.isAtHead, hasReadAll(context) { readAt = context.now.wall }
         case .event(let event):
             guard !isOutputFull else { return false }
-            emit(event, &context)
+            emit(event, context)
         case .candidate(let candidate):
             guard candidate.stage == .ready || candidate.stage == .dropped else { return false }
             if candidate.stage == .dropped || isCovered(candidate) {
                 context.metrics.feed.duplicates += 1
             } else {
                 guard !isOutputFull else { return false }
-                deliver(candidate, &context)
+                deliver(candidate, context)
             }
             reads.discardValue(of: candidate)
             candidate.hit = nil
@@ -463,7 +464,7 @@ extension ChangeStream {
         return true
     }
 
-    private func deliver(_ candidate: FeedCandidate, _ context: inout NodeContext) {
+    private func deliver(_ candidate: FeedCandidate, _ context: NodeContext) {
         let rank = StateRank(candidate.state, countsExpiry: countsExpiry)
         if candidate.source != nil || delivered.isSparse
             || openedAt - rank.version.clock.wall < Self.recentAge,
@@ -474,16 +475,16 @@ extension ChangeStream {
         outputBytes += candidate.size
         // No other owner could read the value either. The stream's own greps report it as they end.
         if let hit = candidate.hit, hit.totals.encodings.isUnreadable {
-            if candidate.source != nil, !candidate.isUnsearched { reportUnsearched(1, &context) }
+            if candidate.source != nil, !candidate.isUnsearched { reportUnsearched(1, context) }
             if hit.totals.matchingLines == 0 { return }
         }
-        if let hit = candidate.hit { return emit(.hit(hit), &context) }
+        if let hit = candidate.hit { return emit(.hit(hit), context) }
         var change = candidate.change(includesExpiries: countsExpiry)
         if let payload = candidate.payload {
             payloads.append(payload)
             if isStreamed { change.isText = payload.isText }
         }
-        emit(.change(change), &context)
+        emit(.change(change), context)
     }
 }
 
@@ -525,22 +526,22 @@ extension ChangeStream {
     }
 
     /// Ends a complete round of probes, reviews the witnesses, and begins the next round.
-    private func updateWitnesses(in topology: Topology, _ context: inout NodeContext) {
+    private func updateWitnesses(in topology: Topology, _ context: NodeContext) {
         if probes.isRunning, isRoundComplete(context) {
             (probes.isRunning, probes.finished) = (false, probes.finished + 1)
             review.due = .start
         }
-        reviewWitnesses(in: topology, &context)
+        reviewWitnesses(in: topology, context)
         guard probes.isWanted, !probes.isRunning, phase == .following,
             !review.availability.contains(.pending),
             probes.delaysReader || context.now.instant - probes.startedAt >= ProbeRounds.interval
         else { return }
         (probes.isRunning, probes.startedAt) = (true, context.now.instant)
-        let id = slot.nextID(&context)
-        for index in sources.indices { sources[index].probe(as: id, &context) }
+        let id = slot.nextID(context)
+        for index in sources.indices { sources[index].probe(as: id, context) }
     }
 
-    private func isRoundComplete(_ context: borrowing NodeContext) -> Bool {
+    private func isRoundComplete(_ context: NodeContext) -> Bool {
         let deadline = probes.startedAt + FeedSource.batchTimeout
         let hasEvidence = sources.contains { $0.evidence != nil }
         return sources.allSatisfy { source in
@@ -569,7 +570,7 @@ extension ChangeStream {
     }
 
     /// Adds witnesses, and reports a gap if partitions have lost their last one.
-    private func reviewWitnesses(in topology: Topology, _ context: inout NodeContext) {
+    private func reviewWitnesses(in topology: Topology, _ context: NodeContext) {
         let availability = sources.map { $0.availability(context) }
         guard availability != review.availability || review.due <= context.now.instant else {
             return
@@ -599,7 +600,7 @@ extension ChangeStream {
             for index in sources.indices { sources[index].becomeWitness(of: all) }
             let gap = GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: lost)
             if !context.configuration.plantedBugs.contains(.silentGaps) {
-                emit(.gap(gap), &context)
+                emit(.gap(gap), context)
             }
         }
         probes.isWanted =
@@ -641,7 +642,7 @@ extension ChangeStream {
     /// Whether a node that may be a current or former owner has been silent for only a short time.
     private func awaitsWitness(
         of partition: Partition, _ hasMoved: Bool, in topology: Topology,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> Bool {
         sources.contains { source in
             source.availability(context) == .unavailable
@@ -651,7 +652,7 @@ extension ChangeStream {
         }
     }
 
-    private func partitionsWithoutQuorum(in topology: Topology, _ context: borrowing NodeContext)
+    private func partitionsWithoutQuorum(in topology: Topology, _ context: NodeContext)
         -> PartitionSet
     {
         let isAvailable = topology.members.map { member in
@@ -704,7 +705,7 @@ struct FeedReads {
 /// The values of changes, which are read at ONE with the change's version as the minimum.
 extension ChangeStream {
     /// Requests the reads for which the next batch has room.
-    private func requestReads(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    private func requestReads(_ context: NodeContext, _ replica: LocalReplica) {
         guard query.grep == nil, !isOutputFull, reads.retryAt <= context.now.instant else { return }
         let bytes = query.maxBatchBytes - outputBytes - reads.heldBytes
         let limit = min(
@@ -721,12 +722,12 @@ extension ChangeStream {
             guard isFirst || outputBytes + reads.reservedBytes + size <= query.maxBatchBytes else {
                 return
             }
-            guard reserve(size, mayWait: isFirst, &context) else {
+            guard reserve(size, mayWait: isFirst, context) else {
                 if isFirst { discardSharedValues() }
                 return
             }
             reads.setReservation(size, of: candidate)
-            let id = slot.nextID(&context)
+            let id = slot.nextID(context)
             (candidate.stage, reads.pending[id], reads.hasNewRequests) = (.reading, candidate, true)
             actions.append(.read(candidate.key, atLeast: candidate.state.version, id: id))
         }
@@ -734,8 +735,8 @@ extension ChangeStream {
 
     /// Returns the memory that the read of a candidate is expected to add.
     private func bytesToRead(
-        _ candidate: FeedCandidate, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ candidate: FeedCandidate, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Int {
         let (key, version) = (candidate.key, candidate.state.version)
         if let record = context.budget.shared.record(key, version, at: context.now.wall) {
@@ -758,12 +759,12 @@ extension ChangeStream {
     /// Keeps a value that has been read. It can be far larger than the reservation, and is then
     /// read again later unless there is room.
     private func keep(
-        _ record: Record, for candidate: FeedCandidate, reserved: Int, _ context: inout NodeContext
+        _ record: Record, for candidate: FeedCandidate, reserved: Int, _ context: NodeContext
     ) {
         let (size, shared, now) = (record.value.count, context.budget.shared, context.now.wall)
         let isFree = isStreamed && shared.record(record.key, record.version, at: now) != nil
         guard reads.heldBytes < query.maxBatchBytes || candidate === window.first,
-            isFree || size <= reserved + reserved / 8 || reserve(size, mayWait: false, &context)
+            isFree || size <= reserved + reserved / 8 || reserve(size, mayWait: false, context)
         else {
             (candidate.stage, candidate.discardedBytes) = (.needsRead, size)
             return
@@ -775,7 +776,7 @@ extension ChangeStream {
     }
 
     func finishRead(
-        _ id: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext
+        _ id: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext
     ) {
         guard let candidate = reads.pending.removeValue(forKey: id) else { return }
         let reserved = candidate.reservedBytes
@@ -789,21 +790,21 @@ extension ChangeStream {
             reads.sizeEstimate = max(record.value.count, reads.sizeEstimate / 2, 1)
             reads.lastSize = record.value.count
             guard query.includesValues, !record.contentType.isCollection else { return }
-            return keep(record, for: candidate, reserved: reserved, &context)
+            return keep(record, for: candidate, reserved: reserved, context)
         case .tombstone(let version):
             candidate.state = ChangedState(version: version, kind: .delete)
         case .expired(let version): candidate.state = ChangedState(version: version, kind: .expire)
         // An eviction is reported as absence once the stable point has passed it. If a flush or a
         // purged delete has removed the value instead, that follows in the source's journal.
         case .evicted, .absent: break
-        case .failed(let failure): return handle(failure, of: candidate, &context)
+        case .failed(let failure): return handle(failure, of: candidate, context)
         }
         // The key no longer belongs among the existing ones.
         if candidate.source == nil { candidate.stage = .dropped }
     }
 
     private func handle(
-        _ failure: QuorumFailure, of candidate: FeedCandidate, _ context: inout NodeContext
+        _ failure: QuorumFailure, of candidate: FeedCandidate, _ context: NodeContext
     ) {
         // Only the reported version must be delivered. A later one may have been lost.
         if candidate.state.version == candidate.reported.version {
@@ -820,7 +821,7 @@ extension ChangeStream {
         }
         guard let source = candidate.source else {
             candidate.stage = .dropped
-            return reportUnsearched(1, &context)
+            return reportUnsearched(1, context)
         }
         let owners = context.topology?.owners(of: Partition(of: candidate.key)) ?? []
         if failure.code == .stale, owners.allSatisfy({ context.isReachable($0) }) {
@@ -829,7 +830,7 @@ extension ChangeStream {
             reopenWindow()
         } else {
             // The cursor must not pass the entry, and the other sources must not wait for it.
-            rewind(source, &context)
+            rewind(source, context)
         }
     }
 }
@@ -868,11 +869,11 @@ package struct FeedInspection {
 
 /// The inspection of candidates that are too old for the stream's own table to decide (rule F3).
 extension ChangeStream {
-    private func beginInspection(in topology: Topology, _ context: inout NodeContext) {
+    private func beginInspection(in topology: Topology, _ context: NodeContext) {
         let candidates = window.filter { $0.stage == .inspecting }
         guard !candidates.isEmpty else { return }
         var round = FeedInspection(
-            id: slot.nextID(&context), deadline: context.now.instant + context.timeouts.retry,
+            id: slot.nextID(context), deadline: context.now.instant + context.timeouts.retry,
             candidates: Array(candidates), replies: Array(repeating: [], count: candidates.count))
         let partitions = candidates.map { Partition(of: $0.key) }
         for source in sources
@@ -895,7 +896,7 @@ extension ChangeStream {
     }
 
     /// Decides the inspected candidates once all owners have replied or the timeout has passed.
-    private func finishInspection(in topology: Topology, _ context: inout NodeContext) {
+    private func finishInspection(in topology: Topology, _ context: NodeContext) {
         guard let round = inspection,
             round.outstanding.allSatisfy({ round.deadline <= context.linkTime(of: $0.owner) })
         else { return }
@@ -903,7 +904,7 @@ extension ChangeStream {
         for query in round.outstanding {
             if let index = index(of: query.owner) { sources[index].hasMissedInspection = true }
         }
-        guard !postpone(round, in: topology, &context) else { return }
+        guard !postpone(round, in: topology, context) else { return }
         let rule = InspectionRule(countsExpiry: countsExpiry, now: context.now.wall)
         for (candidate, replies) in zip(round.candidates, round.replies) {
             switch rule.verdict(on: candidate.state, replies, intersection: startIntersection) {
@@ -937,7 +938,7 @@ extension ChangeStream {
     /// is cut off from the majority. The reader may have received later versions from the majority.
     /// Returns false if the round can be decided.
     private func postpone(
-        _ round: FeedInspection, in topology: Topology, _ context: inout NodeContext
+        _ round: FeedInspection, in topology: Topology, _ context: NodeContext
     ) -> Bool {
         let responsive = sources.count { source in
             source.availability(context) == .readable && !source.hasMissedInspection
@@ -948,7 +949,7 @@ extension ChangeStream {
         where replies.count + 1 < topology.quorumIntersection(of: Partition(of: candidate.key)) {
             if let source = candidate.source { nodes.insert(source) }
         }
-        for node in nodes.sorted() { rewind(node, &context) }
+        for node in nodes.sorted() { rewind(node, context) }
         return !nodes.isEmpty
     }
 }
@@ -957,25 +958,25 @@ extension ChangeStream {
 /// their source could not search.
 extension ChangeStream {
     /// Requests the next batch of existing keys or matches.
-    private func continueExisting(in topology: Topology, _ context: inout NodeContext) {
-        if search == nil { search = FeedSearch(searchQuery, id: slot.nextID(&context)) }
+    private func continueExisting(in topology: Topology, _ context: NodeContext) {
+        if search == nil { search = FeedSearch(searchQuery, id: slot.nextID(context)) }
         requestHits(in: topology, context)
     }
 
     /// Searches the window's unsearched documents on their current owners.
-    private func searchUnsearched(in topology: Topology, _ context: inout NodeContext) {
+    private func searchUnsearched(in topology: Topology, _ context: NodeContext) {
         guard query.grep != nil else { return }
         let candidates = window.filter { $0.stage == .needsSearch }
         if search == nil, let oldest = candidates.map(\.state.version.clock.wall).min() {
             var grep = searchQuery
             grep.partitions = PartitionSet(candidates.map { Partition(of: $0.key) })
             grep.filter.notBefore = max(oldest, grep.filter.notBefore ?? oldest)
-            search = FeedSearch(grep, id: slot.nextID(&context))
+            search = FeedSearch(grep, id: slot.nextID(context))
         }
         requestHits(in: topology, context)
     }
 
-    package func receiveHits(_ response: Response, _ context: inout NodeContext) {
+    package func receiveHits(_ response: Response, _ context: NodeContext) {
         let outcome = search?.receive(response, now: context.now.instant, context.timeouts)
         if case .hits(let batch) = response {
             if phase == .existing { enqueue(batch.hits) } else { resolveUnsearched(batch.hits) }
@@ -985,8 +986,8 @@ extension ChangeStream {
         switch outcome {
         case .failed(let error): failure = error
         case .finished(let missing):
-            if missing > 0 { reportUnsearched(missing, &context) }
-            if phase == .existing { return finishExisting(&context) }
+            if missing > 0 { reportUnsearched(missing, context) }
+            if phase == .existing { return finishExisting(context) }
             for candidate in window where candidate.stage == .needsSearch {
                 guard candidate.discardedBytes.take() == nil else { continue }
                 candidate.stage = candidate.hit == nil ? .dropped : .ready
@@ -1009,8 +1010,8 @@ extension ChangeStream {
     }
 
     /// Reports a gap, which precedes any cursor that has passed the missing keys.
-    private func reportUnsearched(_ partitions: Int, _ context: inout NodeContext) {
-        emit(.gap(GrepvineGap(reason: .unsearched, partitions: partitions)), &context)
+    private func reportUnsearched(_ partitions: Int, _ context: NodeContext) {
+        emit(.gap(GrepvineGap(reason: .unsearched, partitions: partitions)), context)
     }
 
     private var searchQuery: GrepQuery {
@@ -1019,7 +1020,7 @@ extension ChangeStream {
         return grep
     }
 
-    private func requestHits(in topology: Topology, _ context: borrowing NodeContext) {
+    private func requestHits(in topology: Topology, _ context: NodeContext) {
         guard mayFetch(context), let id = search?.id,
             let request = search?.nextRequest(cluster: topology.clusterID, now: context.now.instant)
         else { return }
@@ -1052,11 +1053,11 @@ extension ChangeStream {
         }
     }
 
-    private func finishExisting(_ context: inout NodeContext) {
+    private func finishExisting(_ context: NodeContext) {
         queue.append(.event(.endOfExisting))
         phase = .following
         // A new subscription is answered at once, and the old ones may have timed out.
-        for index in sources.indices { sources[index].unsubscribe(&context) }
+        for index in sources.indices { sources[index].unsubscribe(context) }
     }
 }
 
@@ -1079,14 +1080,14 @@ extension ChangeStream {
     }
 
     /// Whether the stream may fetch data. It prefetches only below an eighth of the budget.
-    private func mayFetch(_ context: borrowing NodeContext) -> Bool {
+    private func mayFetch(_ context: NodeContext) -> Bool {
         isPolled || context.budget.bytes < context.budget.limit / 8
     }
 
     /// Reserves further bytes, which the caller must add to what the stream uses.
     ///
     /// - Parameter mayWait: Whether to wait for the memory, and be scheduled when it is granted.
-    func reserve(_ bytes: Int, mayWait: Bool, _ context: inout NodeContext) -> Bool {
+    func reserve(_ bytes: Int, mayWait: Bool, _ context: NodeContext) -> Bool {
         let free = context.budget.isShort ? MemoryBudget.smallSize : MemoryBudget.largeSize
         if bytes == 0 || bytes + reads.reservedBytes + outputBytes < free { return true }
         guard mayFetch(context) else { return false }
@@ -1097,7 +1098,7 @@ extension ChangeStream {
     }
 
     /// Tells the budget what the stream uses, which also returns a grant that was not needed.
-    private func countMemory(_ context: inout NodeContext) {
+    private func countMemory(_ context: NodeContext) {
         let used = usedBytes
         // Only holders are evicted, so a stream that refers to shared values must be one.
         let isSharing = !payloads.isEmpty || !sent.payloads.isEmpty
@@ -1107,7 +1108,7 @@ extension ChangeStream {
     }
 
     /// Stops counting the last batch, which the runtime now counts with the connection's replies.
-    func releaseSentBatch(_ context: inout NodeContext) {
+    func releaseSentBatch(_ context: NodeContext) {
         if sent.bytes >= MemoryBudget.smallSize {
             let rest = context.budget.bytes(of: holder) - sent.bytes
             context.budget.hold(max(0, rest), for: holder)
@@ -1118,7 +1119,7 @@ extension ChangeStream {
     }
 
     /// Whether the stream is not read, and its memory keeps others waiting.
-    func starvesOthers(_ context: borrowing NodeContext) -> Bool {
+    func starvesOthers(_ context: NodeContext) -> Bool {
         guard context.budget.hasWaiters else { return false }
         let (now, timeout) = (context.now.instant, ClientEviction.stallTimeout)
         return !isStreamed && idleTime(at: now) >= timeout && context.budget.bytes(of: holder) > 0

@@ -7,7 +7,9 @@ struct DeliveredStates {
     struct Fingerprint: Hashable {
         private let low, high: UInt64
 
-        init(_ key: Key) { (low, high) = SipHash.hash(key.bytes, SipHash.Key(low: 0, high: 0)) }
+        init(_ key: GrepvineKey) {
+            (low, high) = SipHash.hash(key.bytes, SipHash.Key(low: 0, high: 0))
+        }
 
         func hash(into hasher: inout Hasher) { hasher.combine(low) }
     }
@@ -36,7 +38,7 @@ struct DeliveredStates {
 
     /// Returns whether the table would have this version, or a later one of the same key, if the
     /// reader had received it.
-    func isComplete(for version: Version) -> Bool { version.clock > floor }
+    func isComplete(for version: GrepvineVersion) -> Bool { version.clock > floor }
 
     /// Records a delivery of a state that the table does not cover.
     mutating func insert(_ rank: StateRank, of key: Fingerprint) {
@@ -61,7 +63,7 @@ struct DeliveredStates {
 /// The rank of a state in the order of its key's states. The expiry of a value follows the value,
 /// under the same version.
 struct StateRank: Comparable {
-    let version: Version
+    let version: GrepvineVersion
     private let isRemoval: Bool
 
     /// - Parameter countsExpiry: Whether the reader distinguishes a value from its expiry.

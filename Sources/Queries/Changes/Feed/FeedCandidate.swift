@@ -15,7 +15,7 @@ final class FeedCandidate {
         case dropped
     }
 
-    let key: Key
+    let key: GrepvineKey
     let fingerprint: DeliveredStates.Fingerprint
     /// The node whose journal has the state; nil for an existing key.
     let source: NodeID?
@@ -37,7 +37,9 @@ final class FeedCandidate {
     /// Whether the candidate was dropped because no owner has its version any more.
     var isLost = false
 
-    init(_ key: Key, _ state: ChangedState, from source: NodeID?, isUnsearched: Bool = false) {
+    init(
+        _ key: GrepvineKey, _ state: ChangedState, from source: NodeID?, isUnsearched: Bool = false
+    ) {
         (self.key, self.state, self.source, self.isUnsearched) = (key, state, source, isUnsearched)
         reported = state
         fingerprint = DeliveredStates.Fingerprint(key)
@@ -55,7 +57,7 @@ final class FeedCandidate {
     func reset() { (stage, state, value, payload, reservedBytes) = (.new, reported, nil, nil, 0) }
 
     /// Turns a value whose expiry time has passed into its removal.
-    func expireIfDue(at now: WallTime) {
+    func expireIfDue(at now: GrepvineTime) {
         guard state.kind == .set, let expiry = state.expiry, expiry <= now else { return }
         (state.kind, value) = (.expire, nil)
     }

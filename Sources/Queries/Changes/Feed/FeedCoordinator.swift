@@ -3,7 +3,7 @@ package import GrepvineReplication
 
 /// A stream's request to another component of its node. The result returns under `id`.
 package enum FeedAction {
-    case read(Key, atLeast: Version, id: UInt64)
+    case read(GrepvineKey, atLeast: GrepvineVersion, id: UInt64)
     case grep(Request, id: UInt64)
     case cancelGrep(stream: UInt64?, id: UInt64)
 }
@@ -20,7 +20,7 @@ struct FeedSlot {
 
     init(of id: UInt64) { index = Int(id & UInt64(Self.count - 1)) }
 
-    func nextID(_ context: inout NodeContext) -> UInt64 {
+    func nextID(_ context: NodeContext) -> UInt64 {
         context.nextID() << Self.bits | UInt64(index)
     }
 }
@@ -44,15 +44,15 @@ package struct FeedCoordinator {
     package init() {}
 
     package mutating func open(
-        _ query: ChangeQuery, _ request: RequestID, _ context: inout NodeContext
+        _ query: ChangeQuery, _ request: RequestID, _ context: NodeContext
     ) {
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             let query = try query.validated(at: context.now.wall)
             let cursor = try cursor(of: query, context)
-            try checkLimits(query.restriction, &context)
+            try checkLimits(query.restriction, context)
             let index = slots.firstIndex { $0 == nil } ?? slots.count
             if index == slots.count { slots.append(nil) }
-            let id = FeedSlot(index: index).nextID(&context)
+            let id = FeedSlot(index: index).nextID(context)
             let stream = ChangeStream(query, from: cursor, id: id, request, context)
             slots[index] = stream
             count += 1
@@ -62,19 +62,19 @@ package struct FeedCoordinator {
         }
     }
 
-    package mutating func next(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
+    package mutating func next(_ id: UInt64, _ request: RequestID, _ context: NodeContext) {
         guard let stream = stream(id, of: request.session) else {
             let text =
                 "stream of changes \(id) has ended or was not opened on this connection;"
                 + " a stream that is not read ends after a timeout, or when memory is short"
-            return context.reply(.failure(Failure(.unknownStream, text)), to: request)
+            return context.reply(.failure(GrepvineFailure(.unknownStream, text)), to: request)
         }
-        stream.beginPoll(request, &context)
+        stream.beginPoll(request, context)
         schedule(stream)
     }
 
-    package mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
-        if let stream = stream(id, of: request.session) { close(stream, &context) }
+    package mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: NodeContext) {
+        if let stream = stream(id, of: request.session) { close(stream, context) }
         let batch = ChangeBatch(
             stream: id, events: [], cursor: nil, isCaughtUp: false, missingPartitions: 0)
         context.reply(.changes(batch), to: request)
@@ -84,8 +84,8 @@ package struct FeedCoordinator {
         stream(id, of: session)?.isStreamed = true
     }
 
-    package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
-        for case let stream? in slots where stream.session == session { close(stream, &context) }
+    package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
+        for case let stream? in slots where stream.session == session { close(stream, context) }
     }
 
     /// Returns the stream that may have issued a request, and schedules it. The stream itself
@@ -100,10 +100,10 @@ package struct FeedCoordinator {
     /// Returns true if a stream's read must be performed, because no other stream holds the version
     /// or is reading it.
     package mutating func beginRead(
-        _ key: Key, atLeast version: Version, id: UInt64, _ context: inout NodeContext
+        _ key: GrepvineKey, atLeast version: GrepvineVersion, id: UInt64, _ context: NodeContext
     ) -> Bool {
         if let record = context.budget.shared.record(key, version, at: context.now.wall) {
-            finishRead(id, .value(record), &context)
+            finishRead(id, .value(record), context)
             return false
         }
         guard count > 1 else { return true }
@@ -115,11 +115,11 @@ package struct FeedCoordinator {
     }
 
     package mutating func finishRead(
-        _ id: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext
+        _ id: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: NodeContext
     ) {
         let record = reads.removeValue(forKey: id)
         let ids = record.flatMap { readers.removeValue(forKey: $0) } ?? [id]
-        for id in ids { recipient(of: id)?.finishRead(id, outcome, &context) }
+        for id in ids { recipient(of: id)?.finishRead(id, outcome, context) }
     }
 
     package mutating func linkDown(_ peer: NodeID) {
@@ -130,9 +130,9 @@ package struct FeedCoordinator {
     }
 
     /// Closes the streams that are not read, and lets the others check their deadlines and members.
-    package mutating func tick(_ context: inout NodeContext) {
+    package mutating func tick(_ context: NodeContext) {
         for case let stream? in slots {
-            stream.releaseSentBatch(&context)
+            stream.releaseSentBatch(context)
             stream.delivered.resize(toFit: context.budget.limit / 2 / count)
             let isEvicted = stream.starvesOthers(context)
             if isEvicted {
@@ -143,7 +143,7 @@ package struct FeedCoordinator {
                     .warning, "feed-evicted", ["user": .text(user), "bytes": .count(bytes)])
             }
             if isEvicted || stream.isIdle(context) {
-                close(stream, &context)
+                close(stream, context)
             } else {
                 schedule(stream)
             }
@@ -151,17 +151,17 @@ package struct FeedCoordinator {
     }
 
     /// Runs the scheduled streams, and returns their requests to other components.
-    package mutating func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+    package mutating func step(_ context: NodeContext, _ replica: LocalReplica)
         -> [FeedAction]
     {
         let streams = scheduled
         scheduled = []
         for stream in streams where self.stream(stream.id, of: stream.session) != nil {
             (stream.isScheduled, stream.fairShare) = (false, context.budget.limit / count)
-            if stream.step(&context, replica) {
+            if stream.step(context, replica) {
                 takeActions(of: stream)
             } else {
-                close(stream, &context)
+                close(stream, context)
             }
         }
         defer { (actions, hasWork) = ([], false) }
@@ -188,25 +188,25 @@ package struct FeedCoordinator {
         stream.actions = []
     }
 
-    private mutating func close(_ stream: ChangeStream, _ context: inout NodeContext) {
+    private mutating func close(_ stream: ChangeStream, _ context: NodeContext) {
         stream.actions = []
-        stream.close(&context)
+        stream.close(context)
         takeActions(of: stream)
         (slots[stream.slot.index], hasWork) = (nil, true)
         count -= 1
     }
 
     /// Returns the query's cursor, if it has one. Throws if this node cannot serve a stream yet.
-    private func cursor(of query: ChangeQuery, _ context: borrowing NodeContext) throws(Failure)
+    private func cursor(of query: ChangeQuery, _ context: NodeContext) throws(GrepvineFailure)
         -> FeedCursor?
     {
         guard let topology = context.topology, context.time.isKnown || context.isSoleOwner else {
-            throw Failure(.notReady, "this node has not yet learned the cluster time")
+            throw GrepvineFailure(.notReady, "this node has not yet learned the cluster time")
         }
         guard case .cursor(let text) = query.start else { return nil }
         let cursor = try FeedCursor(text, cluster: topology.clusterID)
         guard cursor.epoch <= topology.epoch else {
-            throw Failure(
+            throw GrepvineFailure(
                 .notReady,
                 "the cursor was issued in epoch \(cursor.epoch), and this node is still in epoch"
                     + " \(topology.epoch)")
@@ -214,13 +214,13 @@ package struct FeedCoordinator {
         return cursor
     }
 
-    private func checkLimits(_ restriction: GrepRestriction?, _ context: inout NodeContext)
-        throws(Failure)
+    private func checkLimits(_ restriction: GrepRestriction?, _ context: NodeContext)
+        throws(GrepvineFailure)
     {
         if let restriction, let limit = restriction.maxConcurrent,
             slots.count(where: { $0?.query.restriction?.user == restriction.user }) >= limit
         {
-            throw Failure(
+            throw GrepvineFailure(
                 .rateLimited,
                 "too many streams of changes of user \(restriction.user) on this node, the limit"
                     + " is \(limit)")
@@ -228,7 +228,7 @@ package struct FeedCoordinator {
         let limit = min(context.limits.maxChangeStreams, FeedSlot.count)
         guard count >= limit else { return }
         context.metrics.overloaded += 1
-        throw Failure(
+        throw GrepvineFailure(
             .overloaded, "too many streams of changes on this node, the limit is \(limit)")
     }
 }

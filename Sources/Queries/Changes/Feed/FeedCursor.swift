@@ -27,8 +27,8 @@ package struct FeedCursor: Equatable {
     /// The epoch of the topology whose members are the sources.
     var epoch: UInt64
     /// When the reader last reached the ends of the journals. It only selects the reason of a gap.
-    var readAt: WallTime
-    var lastFlush = Version.zero
+    var readAt: GrepvineTime
+    var lastFlush = GrepvineVersion.zero
     /// The number of owners that include a member of every quorum from which the existing keys may
     /// have been read, in any partition. Later topologies do not change it (rule F3).
     var startIntersection = 1
@@ -39,7 +39,7 @@ package struct FeedCursor: Equatable {
     /// The maximum length in characters, which is enough for 4,000 members.
     private static let maxLength = 1280 << 10
 
-    static let invalid = Failure(
+    static let invalid = GrepvineFailure(
         .badCursor,
         "cursor is corrupt, or was not issued by the change feed of this cluster; start again"
             + " without it")
@@ -71,12 +71,13 @@ package struct FeedCursor: Equatable {
 
 extension FeedCursor {
     /// Decodes a client's cursor. Throws unless this cluster issued it.
-    init(_ text: String, cluster: NodeID) throws(Failure) {
+    init(_ text: String, cluster: NodeID) throws(GrepvineFailure) {
         guard text.utf8.count <= Self.maxLength, let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
         var reader = ByteReader(body)
         guard reader.readUInt8() == Self.format, let epoch = reader.readUInt64(),
-            let time = reader.readUInt64().map({ WallTime(milliseconds: Int64(bitPattern: $0)) }),
+            let time = reader.readUInt64().map({ GrepvineTime(milliseconds: Int64(bitPattern: $0)) }
+            ),
             let flush = reader.readVersion(), let intersection = reader.readUInt8()
         else { throw Self.invalid }
         self.init(

@@ -7,7 +7,7 @@ package struct FeedSearch {
     enum Outcome: Equatable {
         /// The search has ended without searching all values of up to this many partitions.
         case finished(missing: Int)
-        case failed(Failure)
+        case failed(GrepvineFailure)
     }
 
     /// The deadline of one grep, which is the longest that a grep may have.
@@ -21,7 +21,7 @@ package struct FeedSearch {
     private(set) var stream: UInt64?
     private var isWaiting = false
     /// The key of the last hit, after which the next grep resumes.
-    private var lastKey: Key?
+    private var lastKey: GrepvineKey?
     private var hasNewHits = false
     /// The number of values that could not be decoded, which no retry would change.
     private var unreadableValues = 0

@@ -50,7 +50,7 @@ package struct FeedSource {
         (self.node, self.progress) = (node, progress)
     }
 
-    func availability(_ context: borrowing NodeContext) -> Availability {
+    func availability(_ context: NodeContext) -> Availability {
         guard !hasFailed, context.isReachable(node) else { return .unavailable }
         return subscription != nil && hasAnswered ? .readable : .pending
     }
@@ -62,7 +62,7 @@ package struct FeedSource {
     ///   - freeBytes: The credit that needs no reservation.
     mutating func requestBatch(
         _ message: @autoclosure () -> JournalSubscribeMessage, slot: FeedSlot, freeBytes: Int,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard awaitedSince == nil, retryAt <= context.now.instant, context.isReachable(node) else {
             return
@@ -77,7 +77,7 @@ package struct FeedSource {
         }
         var message = message()
         if let progress { message.start = .position(progress.position) }
-        let id = slot.nextID(&context)
+        let id = slot.nextID(context)
         (subscription, nextBatch, hasAnswered, hasReachedHead) = (id, 0, false, false)
         _ = context.send(message, id, to: node)
     }
@@ -94,22 +94,22 @@ package struct FeedSource {
     }
 
     /// Replaces a subscription whose request or batch seems to be lost.
-    mutating func checkTimeout(_ context: inout NodeContext) {
+    mutating func checkTimeout(_ context: NodeContext) {
         guard let awaitedSince,
             awaitedSince + Self.batchTimeout <= context.linkTime(of: node)
         else { return }
         context.metrics.feed.failedSubscriptions += 1
-        fail(retryingAfter: .zero, &context)
+        fail(retryingAfter: .zero, context)
     }
 
     /// Ends the subscription, and makes the source unavailable until its next batch.
-    mutating func fail(retryingAfter delay: Duration, _ context: inout NodeContext) {
-        unsubscribe(&context)
+    mutating func fail(retryingAfter delay: Duration, _ context: NodeContext) {
+        unsubscribe(context)
         (hasFailed, retryAt) = (true, context.now.instant + delay)
     }
 
     /// Ends the subscription. The next one begins after the items that the reader has passed.
-    mutating func unsubscribe(_ context: inout NodeContext) {
+    mutating func unsubscribe(_ context: NodeContext) {
         if let subscription { _ = context.send(JournalCancelMessage(), subscription, to: node) }
         (subscription, awaitedSince, retryAt) = (nil, nil, .start)
         (next.bytes, reservedBytes) = (0, 0)
@@ -202,7 +202,7 @@ extension FeedSource {
     }
 
     /// Begins a round of probes.
-    mutating func probe(as id: UInt64, _ context: inout NodeContext) {
+    mutating func probe(as id: UInt64, _ context: NodeContext) {
         (evidence, report, awaitedProbe) = (report ?? evidence, nil, nil)
         guard let progress, availability(context) == .readable else { return }
         let message = JournalProbeMessage(

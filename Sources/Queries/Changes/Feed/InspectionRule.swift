@@ -19,7 +19,7 @@ struct InspectionRule {
     }
 
     let countsExpiry: Bool
-    let now: WallTime
+    let now: GrepvineTime
 
     /// - Parameter intersection: The reader's `FeedCursor.startIntersection`.
     func verdict(on state: ChangedState, _ replies: [Reply], intersection: Int) -> Verdict {

@@ -20,7 +20,7 @@ package struct ActiveJournal {
     private(set) var coverage = JournalCoverage()
     private var recordings: [Recording]
 
-    init(_ context: inout NodeContext) {
+    init(_ context: NodeContext) {
         id = FastHash.fold(NodeContext.origin(context.id, context.bootEpoch), context.nextID()) | 1
         entries = ChangeJournal(memoryLimit: context.limits.maxJournalMemory, now: context.now.wall)
         recordings = Array(
@@ -28,13 +28,13 @@ package struct ActiveJournal {
     }
 
     /// Records that a partition may have had changes that were not journaled.
-    mutating func raiseFloor(of partition: Partition, _ context: borrowing NodeContext) {
+    mutating func raiseFloor(of partition: Partition, _ context: NodeContext) {
         recordings[Int(partition.number)] = Recording(priorClock: context.clock.latest)
     }
 
     /// Applies the context's new topology, before the replica does.
     mutating func adoptTopology(
-        after old: Topology?, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let old, let new = context.topology else { return }
         for partition in Partition.all {
@@ -63,7 +63,7 @@ package struct ActiveJournal {
     }
 
     mutating func updateCoverage(
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let version = max(context.now.instant, coverage.version + .nanoseconds(1))
         for partition in Partition.all {

@@ -54,14 +54,14 @@ struct ChangeRouter {
     /// Adds a subscription and sends its first batch.
     mutating func add(
         _ subscription: JournalSubscription, at offset: UInt64, _ source: ActiveJournal,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         let reader = Reader(subscription)
         if readers.isEmpty { routed = source.entries.head }
         if offset == source.entries.head { reader.joinedAt = offset } else { reader.scan = offset }
         readers.append(reader)
         trie = nil
-        send([], to: reader, source, &context)
+        send([], to: reader, source, context)
     }
 
     mutating func remove(_ subscription: JournalSubscription) {
@@ -98,7 +98,7 @@ struct ChangeRouter {
 
     /// Sends the batches that are due. Returns whether a reader has to wait for lack of budget.
     mutating func serve(
-        _ source: ActiveJournal, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ source: ActiveJournal, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         var budget = Self.readBudget
         var nextTurn: Int?
@@ -116,7 +116,7 @@ struct ChangeRouter {
             if !entries.isEmpty || reader.nextBytes > 0
                 || subscription.needsProgress(isAtHead: isAtHead(reader), now: context.now.instant)
             {
-                send(entries, to: reader, source, &context)
+                send(entries, to: reader, source, context)
             }
         }
         turn = nextTurn ?? turn
@@ -130,7 +130,7 @@ struct ChangeRouter {
     /// Returns the entries of the reader's next batch, and advances it past them.
     private func read(
         for reader: Reader, _ journal: ChangeJournal, _ budget: inout Int,
-        _ replica: borrowing LocalReplica
+        _ replica: LocalReplica
     ) -> [JournalBatchMessage.Entry] {
         skipTrimmedEntries(of: reader, journal)
         let subscription = reader.subscription
@@ -149,7 +149,7 @@ struct ChangeRouter {
                 entries.append(.init(.flush(entry.version), of: entry))
             } else if journal.isCurrent(entry, stored: replica.store.find(entry.key, entry.hash)) {
                 let change = JournalBatchMessage.Entry(
-                    .change(Key(Array(entry.key)), ChangedState(entry)), of: entry)
+                    .change(GrepvineKey(Array(entry.key)), ChangedState(entry)), of: entry)
                 guard bytes + change.encodedSize <= subscription.creditBytes else {
                     reader.queue.insert(entry.offset, at: reader.queue.startIndex)
                     reader.nextBytes = change.encodedSize
@@ -172,7 +172,7 @@ struct ChangeRouter {
 
     private func send(
         _ entries: [JournalBatchMessage.Entry], to reader: Reader, _ source: ActiveJournal,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         let journal = source.entries
         skipTrimmedEntries(of: reader, journal)
@@ -181,7 +181,7 @@ struct ChangeRouter {
         batch.reached.offset = offset
         (batch.nextBytes, reader.nextBytes) = (reader.nextBytes, 0)
         reader.subscription.awaitsStep = reader.hasBacklog
-        reader.subscription.send(batch, from: source, &context)
+        reader.subscription.send(batch, from: source, context)
     }
 
     /// Whether entries were trimmed before they could be routed. `route` must then precede `serve`.

@@ -26,7 +26,7 @@ final class FollowerBuffer {
     }
 
     /// Returns whether the query covers the flush or the unsearched version of a notice.
-    func selects(_ notice: Entry, of type: ContentType) -> Bool {
+    func selects(_ notice: Entry, of type: GrepvineContentType) -> Bool {
         guard case .unsearched(let key, let version) = notice.content else { return true }
         return key.bytes.withUnsafeBytes {
             selector.admits(key: $0, contentType: type, written: version.clock.wall)
@@ -47,7 +47,7 @@ final class FollowerBuffer {
     ///   - deferredBytes: The size of the hit at that position, or 0 if it is unknown.
     func send(
         withEntries: Bool, searchedUpTo position: UInt64, deferredBytes: Int, isAtHead: Bool,
-        _ source: ActiveJournal, _ context: inout NodeContext
+        _ source: ActiveJournal, _ context: NodeContext
     ) {
         var (count, size) = (0, 0)
         while withEntries, count < min(entries.count, subscription.maxEntries),
@@ -68,6 +68,6 @@ final class FollowerBuffer {
         batch.isAtHead = isAtHead && entries.isEmpty
         batch.nextBytes = nextBytes ?? deferredBytes
         subscription.awaitsStep = batch.nextBytes > 0
-        subscription.send(batch, from: source, &context)
+        subscription.send(batch, from: source, context)
     }
 }

@@ -51,7 +51,7 @@ struct FollowerScheduler {
         var end: UInt64 = 0
         var reachesHead = false
         /// The flushes, and the versions that this node no longer stores, with their content types.
-        var notices: [(entry: Entry, type: ContentType)] = []
+        var notices: [(entry: Entry, type: GrepvineContentType)] = []
     }
 
     private static let maxTaskEntries: UInt64 = 4096
@@ -79,7 +79,7 @@ struct FollowerScheduler {
     /// Adds a subscription and sends its first batch.
     mutating func add(
         _ subscription: JournalSubscription, _ query: GrepQuery, at offset: UInt64,
-        _ source: ActiveJournal, _ context: inout NodeContext
+        _ source: ActiveJournal, _ context: NodeContext
     ) {
         var query = query
         query.restriction = subscription.filter.scope.map(GrepRestriction.init(onReplicas:))
@@ -92,14 +92,14 @@ struct FollowerScheduler {
                 isAtHead: isAtHead, isUpToDate: isAtHead))
         buffers.append(buffer)
         trie = nil
-        context.effects.append(.match(.follow(id, query)))
-        send(to: followers.count - 1, withEntries: false, source, &context)
+        context.perform(.match(.follow(id, query)))
+        send(to: followers.count - 1, withEntries: false, source, context)
     }
 
-    mutating func remove(_ subscription: JournalSubscription, _ context: inout NodeContext) {
+    mutating func remove(_ subscription: JournalSubscription, _ context: NodeContext) {
         guard let index = buffers.firstIndex(where: { $0.subscription === subscription })
         else { return }
-        context.effects.append(.match(.unfollow(followers.remove(at: index).id)))
+        context.perform(.match(.unfollow(followers.remove(at: index).id)))
         buffers.remove(at: index)
         trie = nil
         if followers.isEmpty { self = FollowerScheduler() }
@@ -121,7 +121,7 @@ extension FollowerScheduler {
 
     /// Starts a task for a follower that is behind, and one for the up-to-date followers.
     mutating func startTasks(
-        _ journal: ChangeJournal, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ journal: ChangeJournal, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard unreported.isEmpty else { return }
         hasBacklog = false
@@ -131,19 +131,19 @@ extension FollowerScheduler {
             let turn = (follower.task, follower.position)
             if next.map({ turn < $0 }) ?? true { next = turn }
         }
-        if let next { startTask(at: next.offset, forUpToDate: false, journal, &context, replica) }
+        if let next { startTask(at: next.offset, forUpToDate: false, journal, context, replica) }
         var start = UInt64.max
         for follower in followers where follower.isUpToDate && follower.isReady(at: offsets) {
             start = min(start, follower.position)
         }
-        if start < .max { startTask(at: start, forUpToDate: true, journal, &context, replica) }
+        if start < .max { startTask(at: start, forUpToDate: true, journal, context, replica) }
     }
 
     /// Starts a task for the followers that are ready and whose position it contains. Up-to-date
     /// followers join the task of one that is behind only if it reaches the head.
     private mutating func startTask(
-        at start: UInt64, forUpToDate: Bool, _ journal: ChangeJournal, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        at start: UInt64, forUpToDate: Bool, _ journal: ChangeJournal, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         var task = PendingTask(id: context.nextID())
         var match = ChangeMatchTask(id: task.id, time: context.now.wall, reusing: spare.take())
@@ -172,14 +172,14 @@ extension FollowerScheduler {
         tasks.append(task)
         unreported.append(task.id)
         context.metrics.journal.matchedDocuments += UInt64(match.count)
-        context.effects.append(.match(.match(match)))
+        context.perform(.match(.match(match)))
     }
 
     /// Adds the documents and notices of the entries from `start`. Returns the offset after them.
     private mutating func fill(
         _ match: inout ChangeMatchTask, _ task: inout PendingTask, from start: UInt64,
-        _ journal: ChangeJournal, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ journal: ChangeJournal, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> UInt64 {
         let end = min(journal.head, start + Self.maxTaskEntries)
         select(start..<end, of: journal, &task)
@@ -197,7 +197,8 @@ extension FollowerScheduler {
                     journal.isCurrent(entry, stored: stored),
                     entry.expiry.map({ $0 > context.now.wall }) ?? true
                 else { continue }
-                let notice = Entry(.unsearched(Key(Array(entry.key)), entry.version), of: entry)
+                let notice = Entry(
+                    .unsearched(GrepvineKey(Array(entry.key)), entry.version), of: entry)
                 task.notices.append((notice, entry.contentType))
             }
             return end
@@ -338,19 +339,18 @@ extension FollowerScheduler {
     }
 
     /// Sends the batches that are due.
-    mutating func serve(_ source: ActiveJournal, _ context: inout NodeContext) {
+    mutating func serve(_ source: ActiveJournal, _ context: NodeContext) {
         let oldest = source.entries.oldest
         for index in followers.indices
         where followers[index].needsService || followers[index].position < oldest {
-            serve(index, source, &context)
+            serve(index, source, context)
             followers[index].needsService =
                 !buffers[index].isEmpty || !followers[index].isAtHead
                 || !buffers[index].subscription.hasReportedHead
         }
     }
 
-    private mutating func serve(_ index: Int, _ source: ActiveJournal, _ context: inout NodeContext)
-    {
+    private mutating func serve(_ index: Int, _ source: ActiveJournal, _ context: NodeContext) {
         let (journal, buffer) = (source.entries, buffers[index])
         let (subscription, offset) = (buffer.subscription, followers[index].position)
         if offset == journal.head { followers[index].isAtHead = true }
@@ -372,17 +372,17 @@ extension FollowerScheduler {
         if hasEntries || isTooLarge
             || subscription.needsProgress(isAtHead: isAtHead, now: context.now.instant)
         {
-            send(to: index, withEntries: hasEntries, source, &context)
+            send(to: index, withEntries: hasEntries, source, context)
         }
     }
 
     private mutating func send(
-        to index: Int, withEntries: Bool, _ source: ActiveJournal, _ context: inout NodeContext
+        to index: Int, withEntries: Bool, _ source: ActiveJournal, _ context: NodeContext
     ) {
         buffers[index].send(
             withEntries: withEntries, searchedUpTo: followers[index].position,
             deferredBytes: followers[index].deferredBytes, isAtHead: followers[index].isAtHead,
-            source, &context)
+            source, context)
         followers[index].room = buffers[index].room
     }
 }

@@ -40,33 +40,33 @@ package struct JournalService {
     }
 
     /// Passes new entries to the subscriptions, and sends the batches that are due.
-    package mutating func wake(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         guard let journal, !subscriptions.isEmpty else { return }
         let (entries, now) = (journal.entries, context.now.instant)
         let hasWork = entries.head != passedHead || hasPendingPass(entries)
         if hasWork && now >= nextPass || router.hasLostEntries(entries) {
             router.route(entries)
-            followers.startTasks(entries, &context, replica)
+            followers.startTasks(entries, context, replica)
             pacing.update(head: entries.head, now: now)
             let isUrgent = followers.count == 0 || followers.hasBacklog || router.isBehind
             passedHead = entries.head
             nextPass = now + (isUrgent ? PassPacing.minInterval : pacing.interval)
         }
         due = .distantFuture
-        serve(includingRouter: true, journal, &context, replica)
+        serve(includingRouter: true, journal, context, replica)
     }
 
     /// Sends the batches that are due, unless the pacer postpones them, and schedules further work.
     private mutating func serve(
-        includingRouter: Bool, _ journal: ActiveJournal, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        includingRouter: Bool, _ journal: ActiveJournal, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let (now, sent) = (context.now.instant, context.metrics.journal.sentEntries)
         if pacer.allowsBatches(at: now) {
-            if includingRouter, router.serve(journal, &context, replica) {
+            if includingRouter, router.serve(journal, context, replica) {
                 due = min(due, now + .milliseconds(1))
             }
-            followers.serve(journal, &context)
+            followers.serve(journal, context)
             pacer.record(entries: Int(context.metrics.journal.sentEntries - sent))
         } else {
             due = min(due, pacer.resumeAt)
@@ -81,29 +81,29 @@ package struct JournalService {
 
     /// Closes idle subscriptions, sends progress, and renews or ends the activation. Must be called
     /// every 100 ms.
-    package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        startIfRequested(&context, &replica)
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        startIfRequested(context, replica)
         guard let entries = journal?.entries else { return }
         entries.updateIndex(leaving: Self.maxUnindexed)
         journal?.updateCoverage(context, replica)
         let limit = context.now.instant - context.timeouts.idleStream
-        close(where: { !$0.hasCredit && $0.lastActivity <= limit }, &context)
+        close(where: { !$0.hasCredit && $0.lastActivity <= limit }, context)
         context.budget.hold(followers.bufferedBytes, for: MemoryHolder(.feeds, session: 0))
         guard !subscriptions.isEmpty else {
-            if context.now.instant >= activeUntil { deactivate(&context, &replica) }
+            if context.now.instant >= activeUntil { deactivate(context, replica) }
             return
         }
-        renewActivation(&context, &replica)
+        renewActivation(context, replica)
         followers.requestProgress()
-        wake(&context, replica)
+        wake(context, replica)
     }
 
-    package mutating func raiseFloor(of partition: Partition, _ context: borrowing NodeContext) {
+    package mutating func raiseFloor(of partition: Partition, _ context: NodeContext) {
         journal?.raiseFloor(of: partition, context)
     }
 
     package mutating func adopt(
-        after old: Topology?, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
     ) {
         journal?.adoptTopology(after: old, context, replica)
     }
@@ -113,43 +113,43 @@ package struct JournalService {
 extension JournalService {
     /// Keeps the journal active for at least this long, and starts it as soon as possible.
     package mutating func activate(
-        for time: Duration, _ context: inout NodeContext, _ replica: inout LocalReplica
+        for time: Duration, _ context: NodeContext, _ replica: LocalReplica
     ) {
         activeUntil = max(activeUntil, context.now.instant + time)
-        startIfRequested(&context, &replica)
+        startIfRequested(context, replica)
     }
 
     private mutating func startIfRequested(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         // Until it knows the time, a restarted node covers no partition and could not be a witness.
         guard journal == nil, context.now.instant < activeUntil,
             context.time.isKnown || context.isSoleOwner
         else { return }
-        journal = ActiveJournal(&context)
+        journal = ActiveJournal(context)
         replica.keyChanges.journal = journal?.entries
         (router, pacing, passedHead) = (ChangeRouter(), PassPacing(), 0)
         context.log(.info, "journal-started")
     }
 
     /// Sends the remaining time of the activation to a peer, if there is any.
-    package func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+    package func linkUp(_ peer: NodeID, _ context: NodeContext) {
         guard activeUntil > context.now.instant else { return }
         let message = JournalActivationMessage(remaining: activeUntil - context.now.instant)
         _ = context.send(message, 0, to: peer)
     }
 
     private mutating func renewActivation(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let retention = context.timeouts.journalRetention
-        activate(for: retention, &context, &replica)
+        activate(for: retention, context, replica)
         guard context.now.instant >= nextAnnouncement else { return }
         nextAnnouncement = context.now.instant + min(retention / 4, .seconds(10))
-        for peer in context.peers.all.map(\.id) { linkUp(peer, &context) }
+        for peer in context.peers.all.map(\.id) { linkUp(peer, context) }
     }
 
-    private mutating func deactivate(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    private mutating func deactivate(_ context: NodeContext, _ replica: LocalReplica) {
         context.metrics.journal.earlierEntries += journal?.entries.head ?? 0
         (journal, replica.keyChanges.journal) = (nil, nil)
         context.log(.info, "journal-stopped")
@@ -160,19 +160,19 @@ extension JournalService {
 extension JournalService {
     package mutating func subscribe(
         _ message: JournalSubscribeMessage, as id: JournalSubscription.ID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard subscriptions[id] == nil else { return }
         guard subscriptions.count < Self.maxSubscriptions,
             message.filter.grep == nil || followers.count < Self.maxFollowers
         else {
             context.metrics.journal.rejectedSubscriptions += 1
-            return reply(.overloaded, to: id, &context)
+            return reply(.overloaded, to: id, context)
         }
-        renewActivation(&context, &replica)
+        renewActivation(context, replica)
         journal?.updateCoverage(context, replica)
         // The coordinator subscribes again, and the cluster time takes only a round trip to learn.
-        guard let journal else { return reply(.closed, to: id, &context) }
+        guard let journal else { return reply(.closed, to: id, context) }
         let subscription = JournalSubscription(id, message, now: context.now.instant)
         var offset = message.start == .head ? journal.entries.head : journal.entries.oldest
         if case .position(let position) = message.start {
@@ -180,62 +180,62 @@ extension JournalService {
             offset = journal.offset(of: position) ?? offset
         }
         if let query = message.filter.grep {
-            followers.add(subscription, query, at: offset, journal, &context)
+            followers.add(subscription, query, at: offset, journal, context)
         } else {
-            router.add(subscription, at: offset, journal, &context)
+            router.add(subscription, at: offset, journal, context)
         }
         (subscriptions[id], due) = (subscription, min(due, nextPass))
     }
 
     /// Records credit. The batch follows in a step, so that a local coordinator cannot recurse.
     package mutating func grant(
-        _ credit: JournalCreditMessage, to id: JournalSubscription.ID, _ context: inout NodeContext
+        _ credit: JournalCreditMessage, to id: JournalSubscription.ID, _ context: NodeContext
     ) {
-        guard let subscription = subscriptions[id] else { return reply(.closed, to: id, &context) }
+        guard let subscription = subscriptions[id] else { return reply(.closed, to: id, context) }
         subscription.grant(credit, now: context.now.instant)
         if subscription.awaitsStep { due = context.now.instant }
     }
 
     package mutating func record(
-        _ reports: [ChangeMatchReport], _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ reports: [ChangeMatchReport], _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard let journal else { return }
         for report in reports {
             for failed in followers.record(report, journal.entries) {
-                reply(.invalid, to: failed.id, &context)
-                cancel(failed.id, &context)
+                reply(.invalid, to: failed.id, context)
+                cancel(failed.id, context)
             }
         }
-        serve(includingRouter: false, journal, &context, replica)
+        serve(includingRouter: false, journal, context, replica)
     }
 
-    package mutating func cancel(_ id: JournalSubscription.ID, _ context: inout NodeContext) {
+    package mutating func cancel(_ id: JournalSubscription.ID, _ context: NodeContext) {
         guard let subscription = subscriptions.removeValue(forKey: id) else { return }
         if subscription.filter.grep == nil {
             router.remove(subscription)
         } else {
-            followers.remove(subscription, &context)
+            followers.remove(subscription, context)
             if followers.count == 0 { journal?.entries.prefilter = nil }
         }
     }
 
-    package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
-        close(where: { $0.id.peer == peer }, &context)
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
+        close(where: { $0.id.peer == peer }, context)
     }
 
     mutating func close(
-        where isClosed: (JournalSubscription) -> Bool, _ context: inout NodeContext
+        where isClosed: (JournalSubscription) -> Bool, _ context: NodeContext
     ) {
         let ids = subscriptions.values.filter(isClosed).map(\.id)
         for id in ids.sorted(by: { ($0.peer, $0.request) < ($1.peer, $1.request) }) {
-            cancel(id, &context)
+            cancel(id, context)
         }
     }
 
     private func reply(
         _ status: JournalBatchMessage.Status, to id: JournalSubscription.ID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         _ = context.send(JournalBatchMessage(status: status), id.request, to: id.peer)
     }
@@ -244,8 +244,8 @@ extension JournalService {
 // Inspection.
 extension JournalService {
     package func inspect(
-        _ message: JournalInspectMessage, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ message: JournalInspectMessage, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> JournalInspectReply {
         context.metrics.journal.inspectedKeys += UInt64(message.keys.count)
         let offset = message.position.flatMap { journal?.offset(of: $0) }
@@ -272,7 +272,7 @@ extension JournalService {
 
     private func inspect(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, for message: JournalInspectMessage,
-        from offset: UInt64?, unread: UnreadEntries.Kinds?, _ replica: borrowing LocalReplica
+        from offset: UInt64?, unread: UnreadEntries.Kinds?, _ replica: LocalReplica
     ) -> JournalInspectReply.Item {
         var item = JournalInspectReply.Item(
             state: replica.store.find(key, hash).map(ChangedState.init(stored:)),
@@ -314,7 +314,7 @@ extension JournalService {
     ///   of both nodes to be equal.
     package mutating func probe(
         _ message: JournalProbeMessage, _ verified: [NodeID: [Instant?]],
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> JournalProbeReply? {
         journal?.updateCoverage(context, replica)
         guard let journal else { return nil }
@@ -336,7 +336,7 @@ extension JournalService {
     /// Returns true if this node should compare its records with the other owners, so that a later
     /// probe finds matches. The pauses grow with the time for which the reader has been waiting.
     package mutating func takeDueComparison(
-        for message: JournalProbeMessage, _ context: borrowing NodeContext
+        for message: JournalProbeMessage, _ context: NodeContext
     ) -> Bool {
         let (now, coverage) = (context.now.instant, journal?.coverage)
         // During a rebalance the former owners hand over, and comparisons would slow the moves.

@@ -49,7 +49,7 @@ package final class JournalSubscription {
     }
 
     /// Whether a batch may be sent. Batches must not take the space that replication needs.
-    func canSend(_ context: borrowing NodeContext) -> Bool {
+    func canSend(_ context: NodeContext) -> Bool {
         hasCredit && context.hasCapacity(toSendTo: id.peer)
     }
 
@@ -61,7 +61,7 @@ package final class JournalSubscription {
     /// Completes a batch with the state of the journal, and sends it. If it is lost, the
     /// subscription times out.
     func send(
-        _ batch: JournalBatchMessage, from source: ActiveJournal, _ context: inout NodeContext
+        _ batch: JournalBatchMessage, from source: ActiveJournal, _ context: NodeContext
     ) {
         var batch = batch
         let now = context.now.instant

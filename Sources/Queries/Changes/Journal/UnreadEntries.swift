@@ -13,7 +13,7 @@ struct UnreadEntries {
     private static let maxScanned: UInt64 = 65_536
     private static let filterSize: UInt64 = 16_384
 
-    private var kinds: [Key: Kinds] = [:]
+    private var kinds: [GrepvineKey: Kinds] = [:]
 
     /// Scans the entries from an offset in `oldest...head`. Returns nil if there are too many.
     init?(of hashes: [KeyHash], from offset: UInt64, in journal: ChangeJournal) {
@@ -24,7 +24,7 @@ struct UnreadEntries {
             let entry = journal[offset]
             guard filter[Int(entry.hash.bits % Self.filterSize)], entry.kind != .flush
             else { continue }
-            let key = Key(Array(entry.key))
+            let key = GrepvineKey(Array(entry.key))
             if entry.kind == .expire {
                 kinds[key, default: Kinds()].hasExpiry = true
             } else {
@@ -33,5 +33,5 @@ struct UnreadEntries {
         }
     }
 
-    subscript(key: Key) -> Kinds { kinds[key] ?? Kinds() }
+    subscript(key: GrepvineKey) -> Kinds { kinds[key] ?? Kinds() }
 }

@@ -5,7 +5,7 @@ import GrepvineJSON
 package enum LogLineFormatter {
     /// Formats the event as text:
     /// `2026-01-02T03:04:05.678Z info  n1 member-joined member=n2 partitions=341`
-    package static func text(_ event: LogEvent, node: String, at time: WallTime) -> [UInt8] {
+    package static func text(_ event: LogEvent, node: String, at time: GrepvineTime) -> [UInt8] {
         var line = Array(time.rfc3339.utf8)
         line.append(.space)
         line += event.level.name.utf8
@@ -26,7 +26,7 @@ package enum LogLineFormatter {
     /// Formats the event as a JSON object. The first field that would exceed `limit` bytes and all
     /// later ones are replaced by `"truncated":true`.
     package static func json(
-        _ event: LogEvent, node: String, at time: WallTime, limit: Int = .max
+        _ event: LogEvent, node: String, at time: GrepvineTime, limit: Int = .max
     ) -> [UInt8] {
         let fieldLimit = limit - truncationLength
         var line: [UInt8] = []

@@ -58,7 +58,7 @@ private struct LogAllowance {
 
 extension NodeContext {
     /// Counts an HTTP request and logs it, unless too many were logged in this second.
-    package mutating func record(_ request: HTTPRequestRecord) {
+    package func record(_ request: HTTPRequestRecord) {
         metrics.http.responses[request.route ?? "none", default: [:]][
             request.status, default: 0] += 1
         // A log shipper with a wrong URL or protocol reaches no route.
@@ -86,6 +86,6 @@ extension NodeContext {
         for case (let name, let value?) in fields {
             event.fields.append(.init(name: name, value: value))
         }
-        effects.append(.log(event.traced(by: request.span)))
+        perform(.log(event.traced(by: request.span)))
     }
 }

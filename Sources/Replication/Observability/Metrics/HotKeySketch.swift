@@ -7,7 +7,7 @@ package struct HotKeySketch {
         let start: Instant
         var requests = 0
         /// A uniform sample of the requests. It has them all until it reaches `capacity`.
-        var keys: [Key] = []
+        var keys: [GrepvineKey] = []
         var capacity = 2048
         var bytes = 0
     }
@@ -32,23 +32,23 @@ package struct HotKeySketch {
     @inline(__always)
     mutating func record(_ key: UnsafeRawBufferPointer) {
         countdown &-= 1
-        if countdown == 0 { sample(Key(Array(key))) }
+        if countdown == 0 { sample(GrepvineKey(Array(key))) }
     }
 
     @inline(__always)
-    package mutating func record(_ key: Key) {
+    package mutating func record(_ key: GrepvineKey) {
         countdown &-= 1
         if countdown == 0 { sample(key) }
     }
 
     @inline(never)
-    private mutating func sample(_ key: Key) {
+    private mutating func sample(_ key: GrepvineKey) {
         current.requests += gap
         // The mean gap is requests / capacity. Fixed gaps could miss a key in a periodic workload.
         let maxGap = (2 * current.requests + current.capacity / 2) / current.capacity - 1
         gap = Int.random(in: 1...max(1, maxGap), using: &generator)
         countdown = gap
-        guard Key.isValid(key.bytes) else { return }
+        guard GrepvineKey.isValid(key.bytes) else { return }
         current.keys.append(key)
         current.bytes += key.bytes.count
         while current.keys.count > current.capacity || current.bytes > Self.maxBytes {

@@ -47,7 +47,7 @@ package struct DiskMetrics: Sendable {
 /// A node's counters since its start. Most gauges are not stored here but read from the node's
 /// state.
 package struct NodeMetrics: Sendable {
-    package var started = WallTime(milliseconds: 0)
+    package var started = GrepvineTime(milliseconds: 0)
     /// Resident memory of the whole process in bytes, as of the last second.
     package var residentBytes = 0
     package var requests: UInt64 = 0

@@ -8,7 +8,7 @@ struct FrameTracer {
     let recorder: SpanRecorder
     let peer: NodeID
     let name: String
-    let address: Address
+    let address: GrepvineAddress
     /// The time after which a request without a deadline of its own has failed.
     let timeout: Duration
 

@@ -8,7 +8,7 @@ extension NodeContext {
     /// - Parameters:
     ///   - seed: The seed for IDs and sampling. IDs reveal it, so it must not be the node's seed.
     ///   - clock: The monotonic clock. Without it, spans have the times of the node's events.
-    package mutating func startTracing(seed: UInt64, clock: (@Sendable () -> Instant)? = nil) {
+    package func startTracing(seed: UInt64, clock: (@Sendable () -> Instant)? = nil) {
         var random = SeededGenerator(seed: seed)
         spans.enable(seed: random.next(), clock: clock)
         sampler = TraceSampler(configuration.tracing, seed: random.next(), now: now.instant)
@@ -17,19 +17,19 @@ extension NodeContext {
     /// Makes a span the current one, and returns the previous one. The caller enters that again
     /// when its work is done.
     @inline(__always) @discardableResult
-    package mutating func enter(_ span: OpenSpan?) -> OpenSpan? {
+    package func enter(_ span: OpenSpan?) -> OpenSpan? {
         span === currentSpan ? span : switchSpan(to: span)
     }
 
     /// Enters the span that has sent a request, if that still awaits a reply.
     @inline(__always)
-    mutating func enter(callerOf id: CallID) -> OpenSpan? {
+    func enter(callerOf id: CallID) -> OpenSpan? {
         enter(spans.caller(of: id) ?? currentSpan)
     }
 
     /// Ends the batch frames, because a frame has only one context.
     @inline(never)
-    mutating func switchSpan(to span: OpenSpan?) -> OpenSpan? {
+    func switchSpan(to span: OpenSpan?) -> OpenSpan? {
         spans.now = now.instant
         for peer in peers.all {
             peer.outbox.closeFrame()
@@ -45,7 +45,7 @@ extension NodeContext {
 
     /// Returns whether to trace the request at which the `sampler`'s countdown has reached 0.
     @inline(never)
-    package mutating func selectSample() -> Bool { sampler.select(now: now.instant) }
+    package func selectSample() -> Bool { sampler.select(now: now.instant) }
 
     /// Starts the server span of a client's request. Returns nil if a limit has been reached.
     ///
@@ -53,7 +53,7 @@ extension NodeContext {
     ///   - name: A name from a fixed set, never a client's text.
     ///   - remote: The client's sampled context; nil if the `sampler` has selected the request.
     ///   - session: The connection. The span ends at the latest when that is closed.
-    package mutating func beginRequestSpan(
+    package func beginRequestSpan(
         _ name: String, remote: TraceContext?, session: UInt64, numbers: Range<UInt64>
     ) -> OpenSpan? {
         guard admit(remote == nil ? .sampled : .client),
@@ -65,7 +65,7 @@ extension NodeContext {
     }
 
     /// Starts the span of a replica request from a client that coordinates its own quorums.
-    package mutating func beginReplicaSpan(_ header: FrameHeader, session: UInt64) -> OpenSpan? {
+    package func beginReplicaSpan(_ header: FrameHeader, session: UInt64) -> OpenSpan? {
         guard case .request(_, let method)? = PeerMessageKind(rawValue: header.kind)?.traceRole
         else { return nil }
         let span = beginRequestSpan(
@@ -75,7 +75,7 @@ extension NodeContext {
     }
 
     /// Starts a trace of background work with a peer. Returns nil if a limit has been reached.
-    mutating func beginTrace(_ name: String, _ source: TraceSampler.Source, with peer: NodeID)
+    func beginTrace(_ name: String, _ source: TraceSampler.Source, with peer: NodeID)
         -> OpenSpan?
     {
         guard admit(source), let span = spans.begin(name, .internal, remote: nil) else {
@@ -85,7 +85,7 @@ extension NodeContext {
         return span
     }
 
-    private mutating func admit(_ source: TraceSampler.Source) -> Bool {
+    private func admit(_ source: TraceSampler.Source) -> Bool {
         guard spans.isEnabled else { return false }
         spans.now = now.instant
         let hasRoom = spans.openCount < SpanRecorder.maxOpenSpans
@@ -93,14 +93,14 @@ extension NodeContext {
     }
 
     /// Ends the spans that are overdue, and logs failed and slow requests.
-    package mutating func tickSpans() {
+    package func tickSpans() {
         spans.now = now.instant
         spans.endOverdue()
         if let span = spans.failedRequest.take() { log("request-failed", about: span) }
         if let span = spans.slowRequest.take() { log("request-slow", about: span) }
     }
 
-    private mutating func log(_ name: String, about span: OpenSpan) {
+    private func log(_ name: String, about span: OpenSpan) {
         guard warnings.admit(name, now: now.instant) != nil else { return }
         var event = LogEvent(.info, name, ["operation": .text(span.record.name)])
         if let code = span.record.errorType {
@@ -108,16 +108,16 @@ extension NodeContext {
         }
         event.fields.append(
             .init(name: "elapsed", value: .duration(span.record.end - span.record.start)))
-        effects.append(.log(event.traced(by: span)))
+        perform(.log(event.traced(by: span)))
     }
 
     /// Counts a request without a trace context, and returns whether it is sampled.
     @inline(__always)
-    package mutating func isSampleDue() -> Bool { advanceSampleCountdown() && selectSample() }
+    package func isSampleDue() -> Bool { advanceSampleCountdown() && selectSample() }
 
     /// Counts a request without a trace context, and returns whether the countdown has ended.
     @inline(__always)
-    package mutating func advanceSampleCountdown() -> Bool {
+    package func advanceSampleCountdown() -> Bool {
         sampler.countdown &-= 1
         return sampler.countdown <= 0
     }

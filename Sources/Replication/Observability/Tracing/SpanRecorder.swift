@@ -15,8 +15,7 @@ package final class SpanRecorder {
     /// The duration from which a traced request is logged as slow.
     static let slowRequest = Duration.milliseconds(500)
 
-    // One thread uses a recorder, so the hot properties skip Swift's run-time exclusivity checks.
-    @exclusivity(unchecked) package private(set) var isEnabled = false
+    package private(set) var isEnabled = false
     /// The time of a recent event, for deadlines.
     package var now = Instant.start
     private var clock: (@Sendable () -> Instant)?
@@ -24,11 +23,11 @@ package final class SpanRecorder {
 
     private(set) var open: [UInt64: OpenSpan] = [:]
     /// The spans of clients' requests, by session.
-    @exclusivity(unchecked) private var requests: [UInt64: [OpenSpan]] = [:]
+    private var requests: [UInt64: [OpenSpan]] = [:]
     /// The spans of requests to peers. Those with one ID go to different peers.
-    @exclusivity(unchecked) private var calls: [CallID: [OpenSpan]] = [:]
-    @exclusivity(unchecked) private var served: [ServedID: OpenSpan] = [:]
-    @exclusivity(unchecked) private var finished: [SpanRecord] = []
+    private var calls: [CallID: [OpenSpan]] = [:]
+    private var served: [ServedID: OpenSpan] = [:]
+    private var finished: [SpanRecord] = []
     /// The latest failed and the latest slow request, until they are logged.
     var failedRequest: OpenSpan?
     var slowRequest: OpenSpan?
@@ -177,7 +176,7 @@ extension SpanRecorder {
     /// Ends all spans, because the node stops.
     package func endAll() { end(.cancelled) { _ in true } }
 
-    private func end(_ error: Failure.Code, where condition: (OpenSpan) -> Bool) {
+    private func end(_ error: GrepvineFailure.Code, where condition: (OpenSpan) -> Bool) {
         guard !open.isEmpty else { return }
         for (_, span) in open.filter({ condition($0.value) }).sorted(by: { $0.key < $1.key }) {
             span.end(error)

@@ -40,7 +40,7 @@ package struct AntiEntropy {
     /// Maximum bytes of records in one fetch reply.
     static let pageBytes = 256 << 10
 
-    package init(random: SeededGenerator, settings: RepairSettings, now: Instant) {
+    package init(random: SeededGenerator, settings: NodeRepairSettings, now: Instant) {
         self.random = random
         rateLimiter = ByteRateLimiter(bytesPerSecond: settings.bandwidth, now: now)
         scrubSchedule = ScrubSchedule(period: settings.scrubInterval, now: now)
@@ -92,16 +92,16 @@ package struct AntiEntropy {
     }
 
     /// Scrubs the next partition if it is due.
-    package mutating func scrub(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func scrub(_ context: NodeContext, _ replica: LocalReplica) {
         if let partition = scrubSchedule.next(now: context.now.instant) {
-            scrub(partition, &context, &replica)
+            scrub(partition, context, replica)
         }
     }
 
     /// Verifies every record of a partition. Any corruption or digest mismatch is corrected,
     /// counted and logged, and the partition is then compared with the other owners.
     mutating func scrub(
-        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ partition: Partition, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let outcome = replica.scrub(partition)
         context.metrics.antiEntropy.scrubbedPartitions += 1
@@ -115,8 +115,8 @@ package struct AntiEntropy {
                 "corrupt": .count(outcome.corrupt),
                 "digest": .text(outcome.isMiscounted ? "corrected" : "valid"),
             ])
-        markDirty(partition, &context)
-        if outcome.corrupt > 0 { replica.markDataLost(partition, &context) }
+        markDirty(partition, context)
+        if outcome.corrupt > 0 { replica.markDataLost(partition, context) }
     }
 }
 
@@ -156,7 +156,7 @@ public struct NodeRepairSettings: Sendable {
 extension AntiEntropy {
     /// Schedules an immediate comparison with a peer that has just connected, since either side may
     /// have changed while disconnected.
-    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
         let schedule = AntiEntropySchedule(minInterval: context.configuration.repair.interval)
         if peerStates[peer] == nil {
             peerStates[peer] = AntiEntropyPeerState(deadline: .start, schedule: schedule)
@@ -170,7 +170,7 @@ extension AntiEntropy {
     }
 
     /// Forgets the differences in partitions that this node no longer shares with a peer.
-    package mutating func reroute(_ changed: PartitionSet, _ context: inout NodeContext) {
+    package mutating func reroute(_ changed: PartitionSet, _ context: NodeContext) {
         guard let topology = context.topology else { return }
         for peer in peerStates.keys.sorted() {
             let unshared = changed.elements.filter {
@@ -210,7 +210,7 @@ extension AntiEntropy {
     /// soon as possible, and the partition is reconciled first. If this node does not own the
     /// partition, its owners are notified instead.
     package mutating func markDirty(
-        _ partition: Partition, at owner: NodeID, _ context: inout NodeContext
+        _ partition: Partition, at owner: NodeID, _ context: NodeContext
     ) {
         guard owner != context.id, context.topology?.isOwner(owner, of: partition) == true else {
             return
@@ -233,14 +233,14 @@ extension AntiEntropy {
     }
 
     /// Marks the partition as dirty for all other owners.
-    mutating func markDirty(_ partition: Partition, _ context: inout NodeContext) {
+    mutating func markDirty(_ partition: Partition, _ context: NodeContext) {
         for owner in context.topology?.owners(of: partition) ?? [] {
-            markDirty(partition, at: owner, &context)
+            markDirty(partition, at: owner, context)
         }
     }
 
     /// Schedules an immediate comparison with every connected peer that is idle.
-    package mutating func compareNow(_ context: inout NodeContext) {
+    package mutating func compareNow(_ context: NodeContext) {
         for peer in context.peers.all.map(\.id) where context.peers[peer]?.isConnected == true {
             update(peer) { state in
                 if state.stage == .idle { state.deadline = context.now.instant }
@@ -248,46 +248,46 @@ extension AntiEntropy {
         }
     }
 
-    package mutating func wake(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
-        for peer in duePeers(at: context.now.instant) { handleDeadline(peer, &context, replica) }
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+        for peer in duePeers(at: context.now.instant) { handleDeadline(peer, context, replica) }
         reschedule()
     }
 
     private mutating func handleDeadline(
-        _ peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         switch peerStates[peer]?.stage {
-        case .idle: compareRoots(with: peer, &context, replica)
-        case .awaitingRecheck(let partitions): recheck(partitions, peer, &context, replica)
+        case .idle: compareRoots(with: peer, context, replica)
+        case .awaitingRecheck(let partitions): recheck(partitions, peer, context, replica)
         case .comparing, .rechecking:
             if let sentAt = peerStates[peer]?.requestSentAt, context.linkTime(of: peer) <= sentAt {
                 return update(peer) { $0.deadline = context.now.instant + context.timeouts.retry }
             }
             // The peer did not reply to the comparison request in time.
-            scheduleNextComparison(peer, wasInSync: false, &context)
+            scheduleNextComparison(peer, wasInSync: false, context)
         case .reconciling:
             update(peer) { $0.deadline = .distantFuture }
-            startExchanges(&context, replica)
+            startExchanges(context, replica)
         case nil: break
         }
     }
 
     private mutating func compareRoots(
-        with peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        with peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let salt = random.next()
         let tree = merkleTree(with: peer, salt: salt, context, replica)
         guard context.peers[peer]?.isConnected == true, !tree.isEmpty else {
-            return scheduleNextComparison(peer, wasInSync: true, &context)
+            return scheduleNextComparison(peer, wasInSync: true, context)
         }
         context.metrics.antiEntropy.rounds += 1
-        sendComparison(MerkleCompareMessage(salt: salt, .root(tree.root)), peer, &context) {
+        sendComparison(MerkleCompareMessage(salt: salt, .root(tree.root)), peer, context) {
             .comparing($0)
         }
     }
 
     private mutating func sendComparison(
-        _ message: MerkleCompareMessage, _ peer: NodeID, _ context: inout NodeContext,
+        _ message: MerkleCompareMessage, _ peer: NodeID, _ context: NodeContext,
         _ stage: (UInt64) -> AntiEntropyPeerState.Stage
     ) {
         let number = context.nextID()
@@ -307,14 +307,14 @@ extension AntiEntropy {
     }
 
     private mutating func recheck(
-        _ partitions: [Partition], _ peer: NodeID, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ partitions: [Partition], _ peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let salt = random.next()
         let tree = merkleTree(with: peer, salt: salt, context, replica)
         // A partition that has moved away is not compared, so it must not count as a match.
         let shared = partitions.filter { tree.isShared($0) }
-        sendComparison(leafMessage(of: shared, tree, salt), peer, &context) {
+        sendComparison(leafMessage(of: shared, tree, salt), peer, context) {
             .rechecking($0, shared)
         }
     }
@@ -332,8 +332,8 @@ extension AntiEntropy {
 
     /// Builds the Merkle tree over the partitions that this node shares with `peer`.
     private func merkleTree(
-        with peer: NodeID, salt: UInt64, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        with peer: NodeID, salt: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> MerkleTree {
         MerkleTree(
             salt: salt, of: context.topology?.partitions(sharedBy: context.id, and: peer) ?? []
@@ -345,7 +345,7 @@ extension AntiEntropy {
     /// Replies to a peer's comparison request.
     package mutating func handleCompare(
         _ message: MerkleCompareMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let tree = merkleTree(with: peer, salt: message.salt, context, replica)
         let reply: MerkleCompareReplyMessage
@@ -355,12 +355,12 @@ extension AntiEntropy {
                 reply = .equal
                 // Equal Merkle roots show both nodes that they are in sync, so this node can skip
                 // its own next comparison with the peer.
-                recordEqualRoots(peer, tree, &context, &replica)
+                recordEqualRoots(peer, tree, context, replica)
             } else {
                 reply = .branches((0..<MerkleTree.branches).map { tree.branch($0) })
             }
         case .leaves(let leaves):
-            yield(to: peer, &context)
+            yield(to: peer, context)
             reply = .differing(
                 leaves.filter { tree.isShared($0.partition) && tree.leaf($0.partition) != $0.hash }
                     .map(\.partition))
@@ -372,50 +372,50 @@ extension AntiEntropy {
 
     /// Breaks the tie when both sides are comparing at once: the node with the lower ID continues,
     /// and the other waits for its next scheduled comparison.
-    private mutating func yield(to peer: NodeID, _ context: inout NodeContext) {
+    private mutating func yield(to peer: NodeID, _ context: NodeContext) {
         guard peer < context.id else { return }
         switch peerStates[peer]?.stage {
         case .comparing, .awaitingRecheck, .rechecking:
-            scheduleNextComparison(peer, wasInSync: false, &context)
+            scheduleNextComparison(peer, wasInSync: false, context)
         case .idle, .reconciling, nil: break
         }
     }
 
     package mutating func handleCompareReply(
         _ message: MerkleCompareReplyMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let state = peerStates[peer] else { return }
         switch (state.stage, message) {
         case (.comparing(request), .equal):
             recordVerified(
                 merkleTree(with: peer, salt: state.salt, context, replica).partitions, peer,
-                &context,
-                &replica)
-            scheduleNextComparison(peer, wasInSync: true, &context)
+                context,
+                replica)
+            scheduleNextComparison(peer, wasInSync: true, context)
         case (.comparing(request), .branches(let hashes)):
-            compareLeaves(hashes, peer, state.salt, &context, &replica)
+            compareLeaves(hashes, peer, state.salt, context, replica)
         case (.comparing(request), .differing(let partitions)):
             let differs = PartitionSet(partitions)
             recordVerified(
-                state.requestedPartitions.filter { !differs.contains($0) }, peer, &context, &replica
+                state.requestedPartitions.filter { !differs.contains($0) }, peer, context, replica
             )
             if partitions.isEmpty {
-                return scheduleNextComparison(peer, wasInSync: false, &context)
+                return scheduleNextComparison(peer, wasInSync: false, context)
             }
             update(peer) { state in
                 state.stage = .awaitingRecheck(partitions)
                 state.deadline = context.now.instant + context.configuration.repair.gracePeriod
             }
         case (.rechecking(request, let requested), .differing(let partitions)):
-            handleRecheckResult(requested, differing: partitions, peer, &context, &replica)
+            handleRecheckResult(requested, differing: partitions, peer, context, replica)
         default: break
         }
     }
 
     private mutating func compareLeaves(
-        _ hashes: [UInt64], _ peer: NodeID, _ salt: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ hashes: [UInt64], _ peer: NodeID, _ salt: UInt64, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let tree = merkleTree(with: peer, salt: salt, context, replica)
         var (equal, partitions): ([Partition], [Partition]) = ([], [])
@@ -427,12 +427,12 @@ extension AntiEntropy {
                 partitions.append(partition)
             }
         }
-        recordVerified(equal, peer, &context, &replica)
+        recordVerified(equal, peer, context, replica)
         // The roots differed only because of a write in flight, which has since arrived.
         guard !partitions.isEmpty else {
-            return scheduleNextComparison(peer, wasInSync: false, &context)
+            return scheduleNextComparison(peer, wasInSync: false, context)
         }
-        sendComparison(leafMessage(of: partitions, tree, salt), peer, &context) {
+        sendComparison(leafMessage(of: partitions, tree, salt), peer, context) {
             .comparing($0)
         }
     }
@@ -441,8 +441,8 @@ extension AntiEntropy {
     /// first.
     private mutating func handleRecheckResult(
         _ requested: [Partition], differing: [Partition], _ peer: NodeID,
-        _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let differs = PartitionSet(differing)
         let known = PartitionSet(requested)
@@ -450,9 +450,9 @@ extension AntiEntropy {
         let confirmed = differs.elements.filter {
             known.contains($0) && replica.state(of: $0, context).countsForQuorum
         }
-        recordVerified(requested.filter { !differs.contains($0) }, peer, &context, &replica)
+        recordVerified(requested.filter { !differs.contains($0) }, peer, context, replica)
         guard !confirmed.isEmpty else {
-            return scheduleNextComparison(peer, wasInSync: false, &context)
+            return scheduleNextComparison(peer, wasInSync: false, context)
         }
         let expected = ReconciliationEncoding.expectedDifferences(
             differing: confirmed.count,
@@ -466,14 +466,14 @@ extension AntiEntropy {
             state.result = .unchanged
             state.deadline = .distantFuture
         }
-        startExchanges(&context, replica)
+        startExchanges(context, replica)
     }
 
     /// Records that the peer's copies of these partitions matched this node's at the time when this
     /// node sent its comparison request.
     private mutating func recordVerified(
-        _ partitions: [Partition], _ peer: NodeID, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ partitions: [Partition], _ peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         update(peer) { state in
             for partition in partitions {
@@ -485,8 +485,8 @@ extension AntiEntropy {
     }
 
     private mutating func recordEqualRoots(
-        _ peer: NodeID, _ tree: MerkleTree, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ peer: NodeID, _ tree: MerkleTree, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         // Backdate the match, because the peer's comparison request may have been in transit for
         // some time.
@@ -505,7 +505,7 @@ extension AntiEntropy {
 
     /// Returns the peer to the idle stage and schedules the next comparison.
     private mutating func scheduleNextComparison(
-        _ peer: NodeID, wasInSync: Bool, _ context: inout NodeContext
+        _ peer: NodeID, wasInSync: Bool, _ context: NodeContext
     ) {
         let jitter = self.jitter()
         let isLinked = context.peers[peer]?.isConnected == true
@@ -528,7 +528,7 @@ extension AntiEntropy {
     /// Starts as many exchanges (sessions that find and transfer differing records) as the
     /// concurrency and pacing limits allow, serving peers round-robin.
     private mutating func startExchanges(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let now = context.now.instant
         let isServing = lastServed.map { now - $0 < .milliseconds(100) } ?? false
@@ -553,7 +553,7 @@ extension AntiEntropy {
                     state.runningExchanges += 1
                 }
                 latestPeer = peer
-                startExchange(of: group, with: peer, &context, replica)
+                startExchange(of: group, with: peer, context, replica)
             }
         }
     }
@@ -561,7 +561,7 @@ extension AntiEntropy {
     /// Returns the longest prefix of `partitions` that fits into one exchange, and at least one
     /// partition.
     private func nextGroup(
-        of partitions: [Partition], maxEntries limit: Int, _ replica: borrowing LocalReplica
+        of partitions: [Partition], maxEntries limit: Int, _ replica: LocalReplica
     )
         -> [Partition]
     {
@@ -576,8 +576,8 @@ extension AntiEntropy {
     }
 
     private mutating func startExchange(
-        of partitions: [Partition], with peer: NodeID, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        of partitions: [Partition], with peer: NodeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let id = AntiEntropyExchangeID(peer: peer, number: context.nextID())
         let salt = random.next()
@@ -598,14 +598,14 @@ extension AntiEntropy {
             SketchMessage.OpenRequest(
                 partitions: partitions, salt: salt, limit: limit, entryCount: UInt32(entries.count),
                 digest: digest, expectedDifferences: UInt32(expected)))
-        send(message, in: id, &context)
+        send(message, in: id, context)
     }
 
     /// Returns a summary entry for each record of the partitions with a timestamp up to `limit`,
     /// sorted by entry ID, and the combined digest of these records.
     private func collectEntries(
         of partitions: [Partition], upTo limit: HybridTimestamp, salt: UInt64,
-        _ replica: borrowing LocalReplica
+        _ replica: LocalReplica
     ) -> ([AntiEntropyEntry], PartitionDigest) {
         var entries: [AntiEntropyEntry] = []
         var digest = PartitionDigest.empty
@@ -619,7 +619,7 @@ extension AntiEntropy {
 
     /// Sends a message of an exchange and adds its size to the metrics.
     func send<Message: DecodablePeerMessage>(
-        _ message: Message, in id: AntiEntropyExchangeID, _ context: inout NodeContext
+        _ message: Message, in id: AntiEntropyExchangeID, _ context: NodeContext
     ) {
         let body = message.encoded()
         context.metrics.antiEntropy.sketchedBytes += UInt64(FrameHeader.size + body.count)
@@ -632,21 +632,21 @@ extension AntiEntropy {
     /// which the peer decodes which records differ.
     package mutating func handleSketch(
         _ message: SketchMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let id = AntiEntropyExchangeID(peer: peer, number: request)
         let reply: SketchReplyMessage
         switch message {
-        case .open(let opening): reply = openExchange(opening, id, &context, &replica)
-        case .more(let count): reply = continueExchange(after: Int(count), id, &context)
+        case .open(let opening): reply = openExchange(opening, id, context, replica)
+        case .more(let count): reply = continueExchange(after: Int(count), id, context)
         }
-        send(reply, in: id, &context)
+        send(reply, in: id, context)
     }
 
     private mutating func openExchange(
         _ opening: SketchMessage.OpenRequest, _ id: AntiEntropyExchangeID,
-        _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> SketchReplyMessage {
         guard snapshots.count < Self.maxSnapshots, snapshots[id] == nil else {
             return .busy
@@ -658,22 +658,22 @@ extension AntiEntropy {
         let (entries, digest) = collectEntries(
             of: partitions, upTo: opening.limit, salt: opening.salt, replica)
         guard digest != opening.digest else {
-            recordMatch(partitions, upTo: opening.limit, by: id.peer, &context, &replica)
+            recordMatch(partitions, upTo: opening.limit, by: id.peer, context, replica)
             return .equal
         }
         let deadline = context.now.instant + context.timeouts.operation * 2
         snapshots[id] = ExchangeSnapshot(
             salt: opening.salt, partitions: PartitionSet(partitions), entries: entries,
             deadline: deadline)
-        cedePartitions(opening.partitions, to: id.peer, &context)
+        cedePartitions(opening.partitions, to: id.peer, context)
         return nextSymbols(
             after: 0, theirs: Int(opening.entryCount), expected: Int(opening.expectedDifferences),
-            id, &context)
+            id, context)
     }
 
     /// Returns a time before which all writes have timestamps up to `limit`, even those from a node
     /// with a fast clock; nil if the cluster time is unknown.
-    private func time(coveredBy limit: HybridTimestamp, _ context: borrowing NodeContext)
+    private func time(coveredBy limit: HybridTimestamp, _ context: NodeContext)
         -> Instant?
     {
         guard context.time.isKnown else { return nil }
@@ -683,7 +683,7 @@ extension AntiEntropy {
     /// Records that both replicas match up to `limit`.
     private mutating func recordMatch(
         _ partitions: [Partition], upTo limit: HybridTimestamp, by peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let time = time(coveredBy: limit, context)
         update(peer) { $0.record(reconciled: partitions, before: time) }
@@ -693,7 +693,7 @@ extension AntiEntropy {
     /// Removes partitions from this node's queue because the peer is reconciling them. If both
     /// owners find a difference, only one needs to repair it.
     private mutating func cedePartitions(
-        _ partitions: [Partition], to peer: NodeID, _ context: inout NodeContext
+        _ partitions: [Partition], to peer: NodeID, _ context: NodeContext
     ) {
         guard let state = peerStates[peer], case .reconciling(let remaining) = state.stage,
             !remaining.isEmpty
@@ -702,25 +702,25 @@ extension AntiEntropy {
         let retained = remaining.filter { !taken.contains($0) }
         update(peer) { $0.stage = .reconciling(retained) }
         if retained.isEmpty, state.runningExchanges == 0 {
-            self.scheduleNextComparison(peer, wasInSync: false, &context)
+            self.scheduleNextComparison(peer, wasInSync: false, context)
         }
     }
 
     private mutating func continueExchange(
-        after count: Int, _ id: AntiEntropyExchangeID, _ context: inout NodeContext
+        after count: Int, _ id: AntiEntropyExchangeID, _ context: NodeContext
     ) -> SketchReplyMessage {
         guard let snapshot = snapshots[id], count <= snapshot.sentSymbols else {
             return .unavailable
         }
-        extendDeadlines(id, &context)
-        return nextSymbols(after: count, theirs: snapshot.entries.count, expected: 0, id, &context)
+        extendDeadlines(id, context)
+        return nextSymbols(after: count, theirs: snapshot.entries.count, expected: 0, id, context)
     }
 
     /// Returns the next coded symbols of the sketch from which the peer decodes which records
     /// differ, or the full list of record IDs if that is smaller.
     private mutating func nextSymbols(
         after count: Int, theirs: Int, expected: Int, _ id: AntiEntropyExchangeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> SketchReplyMessage {
         guard let index = snapshots.index(forKey: id) else { return .unavailable }
         let entries = snapshots.values[index].entries
@@ -738,42 +738,42 @@ extension AntiEntropy {
     /// Handles the peer's reply in an exchange that this node initiated.
     package mutating func handleSketchReply(
         _ message: SketchReplyMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let id = AntiEntropyExchangeID(peer: peer, number: request)
         guard var exchange = exchanges[id], var decoder = exchange.decoder else { return }
-        extendDeadlines(id, &context)
+        extendDeadlines(id, context)
         if message == .equal {
-            recordMatch(exchange.partitions, upTo: exchange.limit, by: peer, &context, &replica)
+            recordMatch(exchange.partitions, upTo: exchange.limit, by: peer, context, replica)
         }
         switch message {
         case .equal, .busy, .unavailable:
             exchanges[id]?.peerMayHaveState = false
-            finish(id, &context, replica)
+            finish(id, context, replica)
         case .list(let entryIDs):
             let entries = snapshots[id]?.entries.map(\.name) ?? []
             let difference = ReconciliationEncoding.difference(entries, entryIDs.sorted())
-            startTransfer(id, ours: difference.ours, theirs: difference.theirs, &context, &replica)
+            startTransfer(id, ours: difference.ours, theirs: difference.theirs, context, replica)
         case .symbols(let symbols, let first, _):
             guard Int(first) == decoder.count, !symbols.isEmpty else { return }
             decoder.add(symbols)
-            if decoder.hasFailed { return finish(id, &context, replica) }
+            if decoder.hasFailed { return finish(id, context, replica) }
             if decoder.isComplete {
                 return startTransfer(
-                    id, ours: decoder.ours, theirs: decoder.theirs, &context, &replica)
+                    id, ours: decoder.ours, theirs: decoder.theirs, context, replica)
             }
             exchange.decoder = decoder
             exchange.deadline = context.now.instant + context.timeouts.operation
             exchanges[id] = exchange
-            send(SketchMessage.more(UInt32(decoder.count)), in: id, &context)
+            send(SketchMessage.more(UInt32(decoder.count)), in: id, context)
         }
     }
 
     /// Starts the record transfer once the set difference is known: offers the peer the entries
     /// that it lacks, and fetches the entries that this node lacks.
     private mutating func startTransfer(
-        _ id: AntiEntropyExchangeID, ours: [UInt64], theirs: [UInt64], _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ id: AntiEntropyExchangeID, ours: [UInt64], theirs: [UInt64], _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         context.metrics.antiEntropy.differences += UInt64(ours.count + theirs.count)
         exchanges[id]?.span?.set("grepvine.differences", ours.count + theirs.count)
@@ -782,26 +782,26 @@ extension AntiEntropy {
             $0.recordDifferences(ours.count + theirs.count, in: partitions)
         }
         if context.configuration.plantedBugs.contains(.absenceDeletes) {
-            deleteMissingOnPeer(ours, id, &replica)
+            deleteMissingOnPeer(ours, id, replica)
         }
         let offered = Array(ours.prefix(AntiEntropyFetchMessage.maxEntries))
         exchanges[id]?.decoder = nil
         exchanges[id]?.isOffering = !offered.isEmpty
         exchanges[id]?.isFetching = !theirs.isEmpty
         if !offered.isEmpty {
-            send(AntiEntropyOfferMessage(offered), in: id, &context)
+            send(AntiEntropyOfferMessage(offered), in: id, context)
         }
         if !theirs.isEmpty {
             let partitions = PartitionSet(exchanges[id]?.partitions ?? [])
-            fetch(theirs, of: partitions, id, &context, replica)
+            fetch(theirs, of: partitions, id, context, replica)
         } else if offered.isEmpty {
-            finish(id, &context, replica)
+            finish(id, context, replica)
         }
     }
 
     /// Planted bug: deletes local records because the peer lacks them.
     private mutating func deleteMissingOnPeer(
-        _ entryIDs: [UInt64], _ id: AntiEntropyExchangeID, _ replica: inout LocalReplica
+        _ entryIDs: [UInt64], _ id: AntiEntropyExchangeID, _ replica: LocalReplica
     ) {
         guard let snapshot = snapshots[id] else { return }
         for entry in entryIDs.compactMap({ snapshot.entry(withID: $0) }) {
@@ -814,14 +814,14 @@ extension AntiEntropy {
 
     /// Ends an exchange that this node initiated, whether or not it succeeded.
     mutating func finish(
-        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let exchange = exchanges.removeValue(forKey: id) else { return }
         snapshots[id] = nil
         fetches[id] = nil
         if exchange.peerMayHaveState {
             let outer = context.enter(exchange.span)
-            send(AntiEntropyFetchMessage.done, in: id, &context)
+            send(AntiEntropyFetchMessage.done, in: id, context)
             context.enter(outer)
         }
         exchange.span?.end(exchange.deadline <= context.now.instant ? .timedOut : nil)
@@ -831,13 +831,13 @@ extension AntiEntropy {
             state.result.combine(exchange.result)
             if exchange.isComplete { state.record(reconciled: exchange.partitions, before: time) }
         }
-        startExchanges(&context, replica)
+        startExchanges(context, replica)
         guard let state = peerStates[id.peer], state.runningExchanges == 0,
             case .reconciling(let remaining) = state.stage, remaining.isEmpty
         else { return }
         // If this node's or the peer's store is full, comparing again soon would not help, so back
         // off as if the replicas were in sync.
-        scheduleNextComparison(id.peer, wasInSync: state.result == .storeFull, &context)
+        scheduleNextComparison(id.peer, wasInSync: state.result == .storeFull, context)
         // Nothing reports that space was freed, so that backoff stays short.
         if state.result == .storeFull {
             let latest = context.now.instant + context.configuration.repair.interval * 8
@@ -853,8 +853,7 @@ extension AntiEntropy {
     }
 
     /// Extends the deadlines of an exchange that has made progress.
-    private mutating func extendDeadlines(_ id: AntiEntropyExchangeID, _ context: inout NodeContext)
-    {
+    private mutating func extendDeadlines(_ id: AntiEntropyExchangeID, _ context: NodeContext) {
         let deadline = context.now.instant + context.timeouts.operation
         exchanges[id]?.deadline = deadline
         fetches[id]?.deadline = deadline
@@ -863,7 +862,7 @@ extension AntiEntropy {
 
     /// Removes the snapshots, fetches and exchanges that have timed out.
     package mutating func expireExchanges(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in snapshots.keys.sorted() where isSnapshotExpired(id, context.linkTime(of: id.peer))
         {
@@ -874,7 +873,7 @@ extension AntiEntropy {
         }
         for (id, exchange) in exchanges.sorted(by: { $0.key < $1.key })
         where exchange.deadline <= context.linkTime(of: id.peer) {
-            finish(id, &context, replica)
+            finish(id, context, replica)
         }
     }
 }
@@ -884,39 +883,39 @@ extension AntiEntropy {
 extension AntiEntropy {
     mutating func fetch(
         _ entryIDs: [UInt64], of partitions: PartitionSet, _ id: AntiEntropyExchangeID,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         fetches[id] = AntiEntropyFetch(
             entryIDs: entryIDs, partitions: partitions,
             deadline: context.now.instant + context.timeouts.operation)
-        fetchMore(isFirst: true, id, &context, replica)
+        fetchMore(isFirst: true, id, context, replica)
     }
 
     /// Requests the next page as soon as the bandwidth limit allows.
     private mutating func fetchMore(
-        isFirst: Bool, _ id: AntiEntropyExchangeID, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        isFirst: Bool, _ id: AntiEntropyExchangeID, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         fetches[id]?.startsNewBatch = isFirst
         guard rateLimiter.readyAt <= context.now.instant else {
             fetches[id]?.isRateLimited = true
             return context.timers.add(.fetch(id), due: rateLimiter.readyAt)
         }
-        sendFetch(id, &context, replica)
+        sendFetch(id, context, replica)
     }
 
     package mutating func resumeFetch(
-        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let fetch = fetches[id], fetch.isRateLimited else { return }
         guard rateLimiter.readyAt <= context.now.instant else {
             return context.timers.add(.fetch(id), due: rateLimiter.readyAt)
         }
-        sendFetch(id, &context, replica)
+        sendFetch(id, context, replica)
     }
 
     private mutating func sendFetch(
-        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var fetch = fetches[id] else { return }
         var message = AntiEntropyFetchMessage.next
@@ -929,28 +928,28 @@ extension AntiEntropy {
         }
         fetch.isRateLimited = false
         fetches[id] = fetch
-        extendDeadlines(id, &context)
-        send(message, in: id, &context)
+        extendDeadlines(id, context)
+        send(message, in: id, context)
     }
 
     /// Starts fetching the entries that the initiator of an exchange offers.
     package mutating func handleOffer(
         _ message: AntiEntropyOfferMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let id = AntiEntropyExchangeID(peer: peer, number: request)
         guard let snapshot = snapshots[id], fetches[id] == nil,
             exchanges[id] == nil, !message.entryIDs.isEmpty
         else { return }
-        fetch(message.entryIDs, of: snapshot.partitions, id, &context, replica)
+        fetch(message.entryIDs, of: snapshot.partitions, id, context, replica)
     }
 
     /// Serves a page of records to the peer, or handles the end of its fetch or of the exchange.
     package mutating func handleFetch(
         _ message: AntiEntropyFetchMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let id = AntiEntropyExchangeID(peer: peer, number: request)
         switch message {
@@ -961,26 +960,26 @@ extension AntiEntropy {
         case .ended(let result):
             exchanges[id]?.result.combine(result)
             exchanges[id]?.isOffering = false
-            return finishIfDone(id, &context, replica)
+            return finishIfDone(id, context, replica)
         case .first(let entryIDs, let horizons):
             // Adopt the peer's purge horizons before reading any records from the store.
-            replica.adoptHorizon(horizons, &context)
+            replica.adoptHorizon(horizons, context)
             snapshots[id]?.setRequested(entryIDs)
         case .next: break
         }
         guard snapshots[id] != nil else {
-            return sendPage(.unknownExchange, [], id, &context, replica)
+            return sendPage(.unknownExchange, [], id, context, replica)
         }
-        extendDeadlines(id, &context)
-        let records = nextPage(id, &context, &replica)
+        extendDeadlines(id, context)
+        let records = nextPage(id, context, replica)
         let isLast = snapshots[id]?.hasRequested == false
-        sendPage(isLast ? .last : .page, records, id, &context, replica)
+        sendPage(isLast ? .last : .page, records, id, context, replica)
     }
 
     private mutating func sendPage(
         _ status: AntiEntropyFetchReplyMessage.Status, _ records: [UInt8],
         _ id: AntiEntropyExchangeID,
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         context.metrics.antiEntropy.sentBytes += UInt64(records.count)
         let horizons = HorizonList(snapshots[id]?.partitions.elements ?? [], in: replica.horizons)
@@ -991,7 +990,7 @@ extension AntiEntropy {
     /// Encodes one page of the requested records that still exist. The first record is included
     /// even if it exceeds the page size.
     private mutating func nextPage(
-        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) -> [UInt8] {
         var records: [UInt8] = []
         guard let salt = snapshots[id]?.salt else { return records }
@@ -1002,12 +1001,12 @@ extension AntiEntropy {
                 replica.store.find(entry, salt: salt)?.fetch()
             }
         }
-        var corrupt: [Key] = []
-        defer { replica.dropCorrupt(corrupt, &context) }
+        var corrupt: [GrepvineKey] = []
+        defer { replica.dropCorrupt(corrupt, context) }
         while let entry = snapshots[id]?.popRequested() {
             guard let stored = replica.store.find(entry, salt: salt) else { continue }
             guard let record = replica.store.original(of: stored) else {
-                corrupt.append(Key(Array(stored.key)))
+                corrupt.append(GrepvineKey(Array(stored.key)))
                 continue
             }
             if !records.isEmpty, records.count + record.size > maxBytes {
@@ -1022,7 +1021,7 @@ extension AntiEntropy {
     /// Merges a received page of records, then requests the next page or ends the fetch.
     package mutating func handleFetchReply(
         _ body: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let id = AntiEntropyExchangeID(peer: peer, number: request)
         guard let fetch = fetches[id], !fetch.isRateLimited,
@@ -1033,16 +1032,16 @@ extension AntiEntropy {
         // A former owner's page may hold a write that was reported as not applied since (rule C6).
         guard let topology = context.topology,
             fetch.partitions.elements.allSatisfy({ topology.isOwner(peer, of: $0) })
-        else { return endFetch(id, &context, replica) }
-        replica.adoptHorizon(message.horizons, &context)
+        else { return endFetch(id, context, replica) }
+        replica.adoptHorizon(message.horizons, context)
         let admission = replica.admission(ofRepairs: records.count)
         guard
             let merged = replica.mergeCopies(
                 records, from: message.horizons, admission: admission,
-                accepts: { fetch.partitions.contains($0) }, &context)
+                accepts: { fetch.partitions.contains($0) }, context)
         else {
             context.metrics.invalidFrames += 1
-            return endFetch(id, &context, replica)
+            return endFetch(id, context, replica)
         }
         context.metrics.antiEntropy.applied += UInt64(merged.accepted)
         context.sendEvictionNotices(merged.evictionNotices, to: id.peer)
@@ -1050,36 +1049,36 @@ extension AntiEntropy {
         // The store is full, so the remaining records would be rejected too. After an absence,
         // however, they include the tombstones of evictions, which make room.
         if merged.result == .storeFull, !replica.evictionRole.isDeferring {
-            return endFetch(id, &context, replica)
+            return endFetch(id, context, replica)
         }
         switch message.status {
-        case .page: fetchMore(isFirst: false, id, &context, replica)
-        case .last where !fetch.entryIDs.isEmpty: fetchMore(isFirst: true, id, &context, replica)
-        case .last, .unknownExchange: endFetch(id, &context, replica)
+        case .page: fetchMore(isFirst: false, id, context, replica)
+        case .last where !fetch.entryIDs.isEmpty: fetchMore(isFirst: true, id, context, replica)
+        case .last, .unknownExchange: endFetch(id, context, replica)
         }
     }
 
     private mutating func endFetch(
-        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let result = fetches.removeValue(forKey: id)?.result ?? .unchanged
         guard exchanges[id] != nil else {
             // The peer initiated the exchange and is waiting for the result.
-            send(AntiEntropyFetchMessage.ended(result), in: id, &context)
+            send(AntiEntropyFetchMessage.ended(result), in: id, context)
             return
         }
         exchanges[id]?.result.combine(result)
         exchanges[id]?.isFetching = false
-        finishIfDone(id, &context, replica)
+        finishIfDone(id, context, replica)
     }
 
     private mutating func finishIfDone(
-        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let exchange = exchanges[id], exchange.decoder == nil, !exchange.isFetching,
             !exchange.isOffering
         else { return }
-        finish(id, &context, replica)
+        finish(id, context, replica)
     }
 }
 
@@ -1118,7 +1117,7 @@ extension AntiEntropy {
     /// Notifies the other owners of a partition that one owner has missed writes in it, for each
     /// case listed in `unreportedLag`. Reports that could not be sent to any owner are kept for the
     /// next call.
-    package mutating func reportLaggingOwners(_ context: inout NodeContext) {
+    package mutating func reportLaggingOwners(_ context: NodeContext) {
         for lagging in unreportedLag.keys.sorted() {
             var recipients: [NodeID: PartitionSet] = [:]
             for partition in unreportedLag[lagging]?.elements ?? [] {
@@ -1142,13 +1141,13 @@ extension AntiEntropy {
     }
 
     /// Triggers comparisons, with exponential backoff, while this replica may have missed writes.
-    package mutating func catchUp(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func catchUp(_ context: NodeContext, _ replica: LocalReplica) {
         guard replica.partitions.takeDueComparison(now: context.now.instant) else { return }
-        compareNow(&context)
+        compareNow(context)
     }
 
     package mutating func handleBehind(
-        _ message: ReplicaBehindMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ message: ReplicaBehindMessage, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard message.owner != context.id else {
             for partition in message.partitions.elements where context.isOwner(of: partition) {
@@ -1162,7 +1161,7 @@ extension AntiEntropy {
         where context.isOwner(of: partition)
             && context.topology?.isOwner(message.owner, of: partition) == true
         {
-            markDirty(partition, at: message.owner, &context)
+            markDirty(partition, at: message.owner, context)
         }
     }
 }
@@ -1195,24 +1194,25 @@ struct ScrubSchedule {
 extension AntiEntropy {
     /// Handles an operator's repair request, and starts comparisons if it asks for them. Returns a
     /// failure if this node does not own the requested partition.
-    package mutating func start(_ request: RepairRequest, _ context: inout NodeContext) -> Failure?
+    package mutating func start(_ request: RepairRequest, _ context: NodeContext)
+        -> GrepvineFailure?
     {
         if let partition = request.partition, !context.isOwner(of: partition) {
             let text = "this node is not an owner of partition \(partition.number)"
-            return Failure(.notOwner, text)
+            return GrepvineFailure(.notOwner, text)
         }
         guard request.startsRepair else { return nil }
         if let partition = request.partition {
-            markDirty(partition, &context)
+            markDirty(partition, context)
         } else {
-            compareNow(&context)
+            compareNow(context)
         }
         return nil
     }
 
     package func report(
-        of partition: Partition?, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        of partition: Partition?, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> RepairReport {
         var report = RepairReport()
         var ages: [Duration?] = []
@@ -1237,8 +1237,8 @@ extension AntiEntropy {
     }
 
     private func count(
-        _ partition: Partition, into report: inout RepairReport, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ partition: Partition, into report: inout RepairReport, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         report.partitions += 1
         if hasUnreachableOwner(partition, context) { report.unreachable += 1 }
@@ -1253,14 +1253,14 @@ extension AntiEntropy {
 
     /// For each replicated partition, the time since it last matched all other owners; nil if it
     /// never has.
-    package func inSyncAges(_ context: borrowing NodeContext) -> [Duration?] {
+    package func inSyncAges(_ context: NodeContext) -> [Duration?] {
         sharedPartitions(context).map { age(of: $0, context) { $0.inSyncAt } }
     }
 
     /// Counts the partitions in which this node may hold a value that another owner had replaced
     /// before `time`: those that await a reachable owner, and those that await an unreachable one.
     func reconciliation(
-        since time: Instant, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        since time: Instant, _ context: NodeContext, _ replica: LocalReplica
     ) -> (pending: Int, unreachable: Int) {
         var counts = (pending: 0, unreachable: 0)
         for partition in Partition.all where replica.store.keys(in: partition) > 0 {
@@ -1278,7 +1278,7 @@ extension AntiEntropy {
         return counts
     }
 
-    private func sharedPartitions(_ context: borrowing NodeContext) -> [Partition] {
+    private func sharedPartitions(_ context: NodeContext) -> [Partition] {
         guard let topology = context.topology, topology.maxOwnersPerPartition > 1 else { return [] }
         // Anti-entropy leaves out the destination of a move, which catches up by itself (rule M3).
         return topology.partitions(ownedBy: context.id).filter {
@@ -1286,7 +1286,7 @@ extension AntiEntropy {
         }
     }
 
-    private func hasUnreachableOwner(_ partition: Partition, _ context: borrowing NodeContext)
+    private func hasUnreachableOwner(_ partition: Partition, _ context: NodeContext)
         -> Bool
     {
         context.topology?.establishedOwners(of: partition).contains { !context.isReachable($0) }
@@ -1298,7 +1298,7 @@ extension AntiEntropy {
     }
 
     private func age(
-        of partition: Partition, _ context: borrowing NodeContext,
+        of partition: Partition, _ context: NodeContext,
         _ times: (AntiEntropyPeerState) -> [Instant?]
     ) -> Duration? {
         var oldest = context.now.instant

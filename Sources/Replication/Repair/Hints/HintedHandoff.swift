@@ -37,7 +37,7 @@ package struct HintedHandoff {
     /// the owners and partitions whose queues were dropped and that need anti-entropy instead.
     mutating func add(
         _ records: UnsafeRawBufferPointer, for owner: NodeID, missedAt: Instant,
-        _ settings: HintSettings
+        _ settings: NodeHintSettings
     ) -> [(owner: NodeID, partition: Partition)] {
         var dropped: [(owner: NodeID, partition: Partition)] = []
         update(owner) { target in
@@ -76,14 +76,14 @@ extension HintedHandoff {
     /// Stores a hint for each owner that may still lack a write whose client has received its
     /// reply.
     package mutating func storeHint(
-        of write: PendingWrite, for owners: [NodeID], _ context: inout NodeContext
+        of write: PendingWrite, for owners: [NodeID], _ context: NodeContext
     ) {
         for owner in owners where context.topology?.isOwner(owner, of: write.partition) == true {
             // The local replica had no capacity for the write; anti-entropy will fetch it.
             if owner == context.id {
                 context.markDirty(write.partition)
             } else {
-                write.record.withUnsafeBytes { storeHints($0, for: owner, &context) }
+                write.record.withUnsafeBytes { storeHints($0, for: owner, context) }
             }
         }
     }
@@ -92,8 +92,8 @@ extension HintedHandoff {
     /// local copy of the record. If that copy is newer, its own coordinator is responsible and no
     /// hint is stored. Returns false if the message is malformed.
     package mutating func storeHint(
-        fromClient body: UnsafeRawBufferPointer, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
+        fromClient body: UnsafeRawBufferPointer, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> Bool {
         guard let missed = MissedWriteMessage(decoding: body) else { return false }
         let partition = Partition(of: missed.key)
@@ -105,14 +105,14 @@ extension HintedHandoff {
             guard let stored = replica.store.find(bytes, hash), stored.version == missed.version,
                 let record = replica.store.original(of: stored)
             else { return }
-            storeHints(record.encoded, for: missed.owner, &context)
+            storeHints(record.encoded, for: missed.owner, context)
         }
         return true
     }
 
     /// Stores a hint for each of the concatenated records, all of whose partitions `owner` owns.
     package mutating func storeHints(
-        _ records: UnsafeRawBufferPointer, for owner: NodeID, _ context: inout NodeContext
+        _ records: UnsafeRawBufferPointer, for owner: NodeID, _ context: NodeContext
     ) {
         let (now, settings) = (context.now.instant, context.configuration.hints)
         for dropped in add(records, for: owner, missedAt: now, settings) {
@@ -121,20 +121,20 @@ extension HintedHandoff {
     }
 
     /// Starts the replay when a connection to the owner is established.
-    package mutating func linkUp(_ owner: NodeID, _ context: inout NodeContext) {
+    package mutating func linkUp(_ owner: NodeID, _ context: NodeContext) {
         guard targets[owner] != nil else { return }
         update(owner) { target in
             target.resetAfterConnect()
             target.isNotified = target.missed.isEmpty
         }
-        reportDropped(owner, &context)
-        notifyBehind(owner, &context)
-        replay(to: owner, &context)
+        reportDropped(owner, context)
+        notifyBehind(owner, context)
+        replay(to: owner, context)
     }
 
     /// Marks the partitions for anti-entropy again whose hints are still being dropped, because a
     /// comparison may have cleared the mark.
-    private mutating func reportDropped(_ owner: NodeID, _ context: inout NodeContext) {
+    private mutating func reportDropped(_ owner: NodeID, _ context: NodeContext) {
         for partition in update(owner, { $0.takeDropped() }) {
             context.markDirty(partition, at: owner)
         }
@@ -142,7 +142,7 @@ extension HintedHandoff {
 
     /// Notifies the owner of the partitions in which it missed writes, so that it does not serve
     /// incomplete results to single-replica queries such as grep (rule G2).
-    private mutating func notifyBehind(_ owner: NodeID, _ context: inout NodeContext) {
+    private mutating func notifyBehind(_ owner: NodeID, _ context: NodeContext) {
         guard let target = targets[owner], !target.isNotified, context.isReachable(owner) else {
             return
         }
@@ -152,7 +152,7 @@ extension HintedHandoff {
     }
 
     /// Sends hints to the owner until its in-flight window is full.
-    private mutating func replay(to owner: NodeID, _ context: inout NodeContext) {
+    private mutating func replay(to owner: NodeID, _ context: NodeContext) {
         guard context.isReachable(owner), !isEmpty(for: owner) else { return }
         let outer = context.enter(spans[owner])
         defer { context.enter(outer) }
@@ -181,7 +181,7 @@ extension HintedHandoff {
     /// belongs to an in-flight hint.
     package mutating func handleWriteReply(
         _ reply: WriteCoordinator.Reply, of requestID: UInt64, from owner: NodeID,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) {
         guard let hint = targets[owner]?.inFlight[requestID]?.hint else { return }
         // The owner rejected the hint as too old: tombstones up to its timestamp may have been
@@ -204,12 +204,12 @@ extension HintedHandoff {
             }
         }
         if isEmpty(for: owner) { spans.removeValue(forKey: owner)?.end() }
-        replay(to: owner, &context)
+        replay(to: owner, context)
     }
 
     /// Drops the hints for nodes that no longer own the partitions. Their successors have copied
     /// the writes from other owners, or get them by anti-entropy.
-    package mutating func reroute(_ changed: PartitionSet, _ context: inout NodeContext) {
+    package mutating func reroute(_ changed: PartitionSet, _ context: NodeContext) {
         guard let topology = context.topology else { return }
         for owner in owners {
             for partition in changed.elements where !topology.isOwner(owner, of: partition) {
@@ -231,13 +231,13 @@ extension HintedHandoff {
     ///
     /// A hint also expires when this node has evicted a value that is as recent. The other owners
     /// may have evicted its value, which would then displace a live one on the owner that returns.
-    package mutating func tick(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         for owner in spans.keys.sorted() where isEmpty(for: owner) || !context.isReachable(owner) {
             spans.removeValue(forKey: owner)?.end(isEmpty(for: owner) ? .cancelled : .unavailable)
         }
         for owner in owners {
-            reportDropped(owner, &context)
-            notifyBehind(owner, &context)
+            reportDropped(owner, context)
+            notifyBehind(owner, context)
         }
         for owner in ownersWithHints {
             let evictedAge = context.now.wall - replica.store.evictedUpTo.wall
@@ -250,7 +250,7 @@ extension HintedHandoff {
                 return target.expire(before: oldest)
             }
             for partition in expired { context.markDirty(partition, at: owner) }
-            replay(to: owner, &context)
+            replay(to: owner, context)
         }
     }
 }

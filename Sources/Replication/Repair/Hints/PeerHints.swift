@@ -151,8 +151,8 @@ package struct PeerHints {
     /// Dequeues the next hint to send. Returns nil if none is queued, the in-flight window is full,
     /// or replay is backing off.
     mutating func nextToReplay(now: Instant) -> Hint? {
-        guard queuedCount > 0, resumeAt <= now, inFlight.count < HintSettings.maxInFlight,
-            inFlightBytes < HintSettings.maxInFlightBytes
+        guard queuedCount > 0, resumeAt <= now, inFlight.count < NodeHintSettings.maxInFlight,
+            inFlightBytes < NodeHintSettings.maxInFlightBytes
         else { return nil }
         for step in queues.indices {
             let index = (replayIndex + step) % queues.count

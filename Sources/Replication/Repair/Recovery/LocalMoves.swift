@@ -36,7 +36,7 @@ package struct LocalMoves {
     }
 
     /// Whether a purge of tombstones would make a learner start its copy again (rule T5).
-    package func delaysPurge(of partition: Partition, _ context: borrowing NodeContext) -> Bool {
+    package func delaysPurge(of partition: Partition, _ context: NodeContext) -> Bool {
         guard !purgeDelays.isEmpty, let end = purgeDelays[partition] else { return false }
         let learner = context.topology?.nextMove(of: partition)?.destination
         return context.linkTime(of: learner ?? context.id) < end
@@ -54,7 +54,7 @@ package struct LocalMoves {
     /// Applies the context's new topology.
     ///
     /// - Parameter old: The previous topology; nil for the first one of this boot.
-    mutating func adopt(_ new: Topology, after old: Topology?, _ context: borrowing NodeContext) {
+    mutating func adopt(_ new: Topology, after old: Topology?, _ context: NodeContext) {
         learning = PartitionSet(
             Partition.all.filter { new.nextMove(of: $0)?.destination == context.id })
         copied = PartitionSet(copied.elements.filter(learning.contains))

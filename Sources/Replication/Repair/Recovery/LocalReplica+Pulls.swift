@@ -7,9 +7,9 @@ extension LocalReplica {
 
     /// Serves one page of a partition. Returns the encoded reply, or nil if the peer must ask again
     /// after its timeout.
-    package mutating func handlePull(
+    package func handlePull(
         _ request: RecoveryPullMessage, epoch: UInt64, resetLimit: HybridTimestamp? = nil,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> [UInt8]? {
         let partition = request.partition
         guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition) else {
@@ -27,7 +27,7 @@ extension LocalReplica {
         if request.purpose == .copy {
             moves.delayPurge(of: partition, until: now + timeouts.retry * 10)
         }
-        adoptHorizon(request.horizon, of: partition, &context)
+        adoptHorizon(request.horizon, of: partition, context)
         var reply = RecoveryPullReplyMessage(
             .page, isRecovering: state(of: partition, context).isRecovering,
             horizon: horizons[partition])
@@ -40,13 +40,13 @@ extension LocalReplica {
         } else if request.fingerprints == nil {
             reply.status = .differs
         } else {
-            return page(for: request, reply, &context)
+            return page(for: request, reply, context)
         }
         return reply.encoded()
     }
 
     /// Whether a proposer that prepared before the joint phase may still write (rule M3).
-    private func isDraining(for request: RecoveryPullMessage, _ context: borrowing NodeContext)
+    private func isDraining(for request: RecoveryPullMessage, _ context: NodeContext)
         -> Bool
     {
         guard request.purpose == .catchUp,
@@ -56,9 +56,9 @@ extension LocalReplica {
         return promises.hasPromise(in: request.partition, upTo: limit)
     }
 
-    private mutating func page(
+    private func page(
         for request: RecoveryPullMessage, _ reply: RecoveryPullReplyMessage,
-        _ context: inout NodeContext
+        _ context: NodeContext
     ) -> [UInt8] {
         let (partition, limit) = (request.partition, pageBytes(for: request, context))
         let known = Set(request.fingerprints ?? [])
@@ -76,7 +76,7 @@ extension LocalReplica {
             }
         }
         var reply = reply
-        var (records, corrupt): ([UInt8], [Key]) = ([], [])
+        var (records, corrupt): ([UInt8], [GrepvineKey]) = ([], [])
         let listsSkippedKeys = store.hasEvicted
         reply.next = store.scan(from: request.cursor, in: partition) { record in
             if isKnown(record) {
@@ -90,11 +90,11 @@ extension LocalReplica {
                 }
                 records.append(contentsOf: record.encoded)
             } else {
-                corrupt.append(Key(Array(record.key)))
+                corrupt.append(GrepvineKey(Array(record.key)))
             }
             return records.count + reply.skippedKeys.count * 8 < limit
         }
-        dropCorrupt(corrupt, &context)
+        dropCorrupt(corrupt, context)
         if request.purpose == .recovery {
             context.metrics.syncBytes += UInt64(records.count)
         } else {
@@ -105,7 +105,7 @@ extension LocalReplica {
         return reply.encoded(with: records)
     }
 
-    private func pageBytes(for request: RecoveryPullMessage, _ context: borrowing NodeContext)
+    private func pageBytes(for request: RecoveryPullMessage, _ context: NodeContext)
         -> Int
     {
         let usual =

@@ -18,7 +18,7 @@ struct PullWindows {
     ///
     /// - Parameter inFlight: The pages that were in flight from the source, including this one.
     mutating func recordReply(
-        to pull: ReplicaRecovery.PartitionPull, inFlight: Int, _ context: borrowing NodeContext
+        to pull: ReplicaRecovery.PartitionPull, inFlight: Int, _ context: NodeContext
     ) {
         let (peer, latency) = (pull.peer, context.now.instant - pull.requestedAt)
         let allowance = context.timeouts.retry / 2

@@ -95,7 +95,7 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
 extension RebalanceReport {
     /// Describes this node. `known` has the flags that neither the context nor the replica shows.
     package init(
-        _ known: Flags, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ known: Flags, _ context: NodeContext, _ replica: LocalReplica
     ) {
         self.init()
         flags = known

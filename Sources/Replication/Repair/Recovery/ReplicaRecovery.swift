@@ -79,7 +79,7 @@ package struct ReplicaRecovery {
     }
 
     /// Whether a partition cannot finish its recovery for lack of memory or disk space.
-    package func lacksSpace(_ replica: borrowing LocalReplica) -> Bool {
+    package func lacksSpace(_ replica: LocalReplica) -> Bool {
         replica.recoveringCount > 0
             && outOfSpace.elements.contains { !replica.partitions.countsForQuorum($0) }
     }
@@ -137,7 +137,7 @@ package struct ReplicaRecovery {
 
         init(
             _ partition: Partition, from peer: NodeID, for purpose: RecoveryPullMessage.Purpose,
-            _ context: borrowing NodeContext
+            _ context: NodeContext
         ) {
             (self.partition, self.peer, self.purpose) = (partition, peer, purpose)
             startedAt = context.now.instant
@@ -150,35 +150,34 @@ package struct ReplicaRecovery {
 extension ReplicaRecovery {
     /// Starts recovery of all owned partitions. A partition counts towards no quorum until it has
     /// recovered.
-    package mutating func start(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func start(_ context: NodeContext, _ replica: LocalReplica) {
         guard let topology = context.topology else { return }
         replica.recordAbsence(context)
         replica.partitions.beginRecovery(ofAllIn: topology, as: context.id)
         for partition in Partition.all { replica.moves.restart(partition) }
         (restartedAt, resetLimit) = (context.now.instant, nil)
         clearPeerStates()
-        guard replica.recoveringCount > 0 else { return logRecoveryFinished(&context, replica) }
+        guard replica.recoveringCount > 0 else { return logRecoveryFinished(context, replica) }
         context.log(.info, "recovery-started", ["partitions": .count(replica.recoveringCount)])
-        resume(&context, replica)
-        context.events.append(.metadataChanged)
+        resume(context, replica)
+        context.emit(.metadataChanged)
     }
 
     /// Starts recovery because a peer has seen a later state of this node than its log holds.
     package mutating func startForOldCopy(
-        seenBy peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        seenBy peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let hint =
             "the data directory is an old copy; newer records will be recovered from other replicas"
         let name = context.name(of: peer)
         context.log(.error, "records-missing", ["seen_by": .text(name), "hint": .text(hint)])
         replica.startHistoryAfterRestart(context)
-        start(&context, &replica)
+        start(context, replica)
     }
 
     /// Drops all records and recovers as after a restart, when the membership lease ends and when a
     /// new one begins. The node cannot know what the others have done in between (rule M7).
-    package mutating func startForLease(_ context: inout NodeContext, _ replica: inout LocalReplica)
-    {
+    package mutating func startForLease(_ context: NodeContext, _ replica: LocalReplica) {
         if !replica.partitions.lease.isHeld {
             let timeouts = context.timeouts
             previousBootDeadline = context.now.instant + timeouts.operation + timeouts.retry
@@ -186,19 +185,19 @@ extension ReplicaRecovery {
         cancelPulls(PartitionSet(Partition.all))
         for partition in Partition.all { _ = replica.drop(partition) }
         replica.startHistoryAfterRestart(context)
-        start(&context, &replica)
-        context.events.append(.metadataChanged)
+        start(context, replica)
+        context.emit(.metadataChanged)
     }
 
     /// Applies a new topology, and starts recovery if the node has lost data or gained partitions.
     ///
     /// - Parameter changed: The partitions whose owners differ from those in `old`.
     package mutating func adopt(
-        _ new: Topology, after old: Topology?, changed: PartitionSet, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ new: Topology, after old: Topology?, changed: PartitionSet, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let wasLearning = replica.moves.learning
-        prepareStore(for: new, after: old, changed: changed, context, &replica)
+        prepareStore(for: new, after: old, changed: changed, context, replica)
         replica.partitions.adopt(new, as: context.id, copied: replica.moves.copied)
         replica.moves.adopt(new, after: old, context)
         replica.endPromises(in: PartitionSet(Partition.all.filter { !context.isOwner(of: $0) }))
@@ -219,22 +218,22 @@ extension ReplicaRecovery {
                     replica.markAllBehind(context)
                     replica.recordAbsence(context)
                 } else {
-                    start(&context, &replica)
+                    start(context, replica)
                 }
             }
         }
         for partition in replica.withheld.partitions {
-            replica.settleWithheldRecords(in: partition, &context)
+            replica.settleWithheldRecords(in: partition, context)
         }
         if replica.recoveringCount == 0 {
             replica.withheld.stop()
             restartedAt = nil
         }
-        resume(&context, replica)
-        advanceMoves(&context, &replica)
+        resume(context, replica)
+        advanceMoves(context, replica)
     }
 
-    package mutating func resume(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    package mutating func resume(_ context: NodeContext, _ replica: LocalReplica) {
         guard replica.recoveringCount > 0 else { return }
         nextRetry = min(nextRetry, context.now.instant + context.configuration.repair.interval)
         // A partition copy completes the recovery only if it starts after `previousBootDeadline`,
@@ -251,29 +250,29 @@ extension ReplicaRecovery {
             let owners = replica.withheld.uncopiedOwners(of: partition, context)
             for owner in owners where linked.contains(owner) { enqueue(partition, from: owner) }
         }
-        startPulls(&context, replica)
+        startPulls(context, replica)
     }
 
     /// Retries the partitions that are still recovering.
-    mutating func retry(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    mutating func retry(_ context: NodeContext, _ replica: LocalReplica) {
         nextRetry =
             replica.recoveringCount > 0
             ? context.now.instant + context.configuration.repair.interval : .distantFuture
-        if replica.recoveringCount > 0 { context.events.append(.metadataChanged) }
-        resume(&context, replica)
+        if replica.recoveringCount > 0 { context.emit(.metadataChanged) }
+        resume(context, replica)
     }
 
     package mutating func startPulls(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         while let task = dequeue() {
             let pull = PartitionPull(task.partition, from: task.peer, for: .recovery, context)
-            requestPage(of: pull, &context, replica)
+            requestPage(of: pull, context, replica)
         }
     }
 
     mutating func requestPage(
-        of pull: PartitionPull, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        of pull: PartitionPull, _ context: NodeContext, _ replica: LocalReplica
     ) {
         var pull = pull
         if pull.span == nil, pull.cursor == 0 {
@@ -301,22 +300,22 @@ extension ReplicaRecovery {
     /// Requests the next page of a pull: at once for recovery, and within the rate limit for a
     /// move.
     private mutating func continuePull(
-        _ pull: PartitionPull, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ pull: PartitionPull, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard pull.purpose != .recovery else { return requestPage(of: pull, &context, replica) }
+        guard pull.purpose != .recovery else { return requestPage(of: pull, context, replica) }
         // A slow source sends one partition after the other, so that no copy stays idle for long.
         let place =
             windows.isLimited(pull.peer)
             ? moves.throttled.count { $0.purpose == .catchUp } : moves.throttled.count
         moves.throttled.insert(pull, at: pull.purpose == .catchUp ? 0 : place)
-        advanceMoves(&context, &replica)
+        advanceMoves(context, replica)
     }
 
     /// Checks on a page that has not arrived. It is requested again only if the peer has answered a
     /// later request, so that it cannot be in transit (rule A4). After a few attempts, or if the
     /// link delivers nothing, the partition is left for later.
     package mutating func handlePullTimeout(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var pull = active[id] else { return }
         let isLost = context.hasAnswered(pull.peer, after: pull.requestedAt)
@@ -327,17 +326,17 @@ extension ReplicaRecovery {
         active[id] = nil
         guard isLost, pull.retriesLeft > 0 else {
             if pull.purpose != .recovery { moves.avoidedSources.insert(pull.peer) }
-            return endPull(pull, isComplete: false, &context, &replica)
+            return endPull(pull, isComplete: false, context, replica)
         }
         pull.retriesLeft -= 1
-        continuePull(pull, &context, &replica)
+        continuePull(pull, context, replica)
     }
 
     /// Merges a received page and requests the next. Merging is idempotent, so duplicate pages are
     /// harmless.
     package mutating func handlePullReply(
         _ body: UnsafeRawBufferPointer, _ id: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard active[id]?.peer == peer,
             let (message, records) = RecoveryPullReplyMessage.decode(body),
@@ -357,7 +356,7 @@ extension ReplicaRecovery {
         } else {
             recordPeerState(peer, isPeerInSync: !message.isRecovering)
             if let limit = message.resetLimit, context.time.isKnown,
-                let own = limitOfLostWrites(&context),
+                let own = limitOfLostWrites(context),
                 context.clock.observe(limit, at: context.now.wall)
             {
                 resetLimit = max(own, limit)
@@ -371,35 +370,35 @@ extension ReplicaRecovery {
         // pages copied so far and the digest that was compared are then invalid, so start again.
         guard message.status != .notOwner, message.status != .draining,
             pull.purpose == .recovery || !message.isRecovering,
-            !replica.adoptHorizon(message.horizon, of: pull.partition, &context),
-            mergePage(records, of: message, &pull, &context, &replica)
-        else { return endPull(pull, isComplete: false, &context, &replica) }
+            !replica.adoptHorizon(message.horizon, of: pull.partition, context),
+            mergePage(records, of: message, &pull, context, replica)
+        else { return endPull(pull, isComplete: false, context, replica) }
         if message.withholdsRoots { pull.mayLackRoots = true }
         if message.status == .differs {
             pull.fingerprints = replica.fingerprints(of: pull.partition)
         }
         if message.status == .differs || message.next != nil {
             (pull.cursor, pull.retriesLeft) = (message.next ?? 0, 4)
-            return continuePull(pull, &context, &replica)
+            return continuePull(pull, context, replica)
         }
-        mergeEvictionHistory(message, &pull, &context, &replica)
+        mergeEvictionHistory(message, &pull, context, replica)
         if pull.isFullyMerged, pull.purpose == .recovery {
-            completePull(&pull, isPeerInSync: !message.isRecovering, &context, &replica)
+            completePull(&pull, isPeerInSync: !message.isRecovering, context, replica)
         }
-        endPull(pull, isComplete: pull.isFullyMerged, &context, &replica)
+        endPull(pull, isComplete: pull.isFullyMerged, context, replica)
     }
 
     /// Merges the records of a page. Returns false if the pull cannot continue.
     private mutating func mergePage(
         _ records: UnsafeRawBufferPointer, of message: RecoveryPullReplyMessage,
-        _ pull: inout PartitionPull, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ pull: inout PartitionPull, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         let partition = pull.partition
         // A catch-up is journaled, so that the journal's floor can stay at the end of the copy.
         let journal = pull.purpose == .catchUp ? nil : replica.store.keyChanges.journal
         journal?.isPaused = true
         defer { journal?.isPaused = false }
-        if journal != nil { context.events.append(.journalBypassed(partition)) }
+        if journal != nil { context.emit(.journalBypassed(partition)) }
         // The other owners may have accepted writes that this one refused, so its share can exceed
         // its limit. Quorums depend on it, unlike on a node to which the partition is only moving.
         let mayUseReserve =
@@ -409,7 +408,7 @@ extension ReplicaRecovery {
             let merged = replica.mergeCopies(
                 records, from: HorizonList(partition, message.horizon), collectingKeyHashes: true,
                 admission: mayUseReserve ? .repair : .ordinary,
-                accepts: { $0 == partition }, &context)
+                accepts: { $0 == partition }, context)
         else {
             context.metrics.invalidFrames += 1
             return false
@@ -430,26 +429,26 @@ extension ReplicaRecovery {
     }
 
     private mutating func endPull(
-        _ pull: PartitionPull, isComplete: Bool, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ pull: PartitionPull, isComplete: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         pull.span?.end(isComplete ? nil : .unavailable)
-        startPulls(&context, replica)
+        startPulls(context, replica)
         guard pull.purpose == .recovery else {
-            return finishMovePull(pull, isComplete: isComplete, &context, &replica)
+            return finishMovePull(pull, isComplete: isComplete, context, replica)
         }
         if isComplete { outOfSpace.remove(pull.partition) }
         // Publish the number of partitions that are left for the next attempt.
         if pendingCount == 0, replica.recoveringCount > 0 {
-            context.events.append(.metadataChanged)
+            context.emit(.metadataChanged)
         }
     }
 
     /// Merges the peer's eviction history, which arrives with the last page.
     private mutating func mergeEvictionHistory(
         _ message: RecoveryPullReplyMessage, _ pull: inout PartitionPull,
-        _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard context.clock.observe(message.evictions.latest, at: context.now.wall) else {
             pull.isFullyMerged = false
@@ -466,8 +465,8 @@ extension ReplicaRecovery {
     /// `previousBootDeadline`), or before the topology was verified (rule M4), does not count and
     /// must be repeated. Nor does a copy from a peer that withholds roots.
     private mutating func completePull(
-        _ pull: inout PartitionPull, isPeerInSync: Bool, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ pull: inout PartitionPull, isPeerInSync: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         guard replica.recoveringCount > 0 else { return }
         let earliestStart = max(previousBootDeadline, context.topologyVerifiedAt ?? .distantFuture)
@@ -478,10 +477,10 @@ extension ReplicaRecovery {
         } else {
             let mayLackWrites = replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
-            if mayLackWrites { resetIfDisposable(pull.partition, &context, &replica) }
+            if mayLackWrites { resetIfDisposable(pull.partition, context, replica) }
             replica.partitions.recoveredAt = context.clock.latest
         }
-        if replica.settleWithheldRecords(in: pull.partition, &context) {
+        if replica.settleWithheldRecords(in: pull.partition, context) {
             replica.withheld.recordCopy(of: pull.partition, from: pull.peer)
         } else {
             outOfSpace.insert(pull.partition)
@@ -489,14 +488,14 @@ extension ReplicaRecovery {
         }
         guard replica.recoveringCount == 0 else { return }
         replica.withheld.stop()
-        logRecoveryFinished(&context, replica)
-        context.events.append(.metadataChanged)
+        logRecoveryFinished(context, replica)
+        context.emit(.metadataChanged)
     }
 
     /// Returns the timestamp up to which a disposable member would reset a partition; nil unless it
     /// is recovering from a restart. Owners that restart together agree on the latest, because each
     /// further limit would make all of them recover again.
-    package mutating func limitOfLostWrites(_ context: inout NodeContext) -> HybridTimestamp? {
+    package mutating func limitOfLostWrites(_ context: NodeContext) -> HybridTimestamp? {
         guard let restartedAt, context.areMembersDisposable else { return nil }
         let time = context.now.wall + (restartedAt - context.now.instant) + VersionClock.tolerance
         let limit = resetLimit ?? HybridTimestamp(time).partialLimit(round: context.nextID())
@@ -508,9 +507,9 @@ extension ReplicaRecovery {
     /// Gives up a cache's older records after a quorum of their owners has restarted, because the
     /// copies may be stale (rule M7). The other owners follow as after a missed flush (rule T5).
     private mutating func resetIfDisposable(
-        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ partition: Partition, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let limit = limitOfLostWrites(&context), replica.horizons[partition].stable < limit
+        guard let limit = limitOfLostWrites(context), replica.horizons[partition].stable < limit
         else { return }
         replica.reset(partition, upTo: limit)
         context.markDirty(partition)
@@ -521,7 +520,7 @@ extension ReplicaRecovery {
     /// Logs the end of recovery, as a warning if the data was lost because all owners of an
     /// in-memory cluster restarted together.
     private mutating func logRecoveryFinished(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         restartedAt = nil
         let documents = LogValue.count(replica.store.statistics.liveKeys)
@@ -565,13 +564,13 @@ package struct MovePulls {
 extension ReplicaRecovery {
     package var nextWake: Instant { min(nextRetry, moves.resumeAt) }
 
-    package mutating func wake(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        if nextRetry <= context.now.instant { retry(&context, replica) }
-        if moves.resumeAt <= context.now.instant { advanceMoves(&context, &replica) }
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+        if nextRetry <= context.now.instant { retry(context, replica) }
+        if moves.resumeAt <= context.now.instant { advanceMoves(context, replica) }
     }
 
     /// Returns the state of the transfers, for this node's `RebalanceReport`.
-    package func reportFlags(_ replica: borrowing LocalReplica) -> RebalanceReport.Flags {
+    package func reportFlags(_ replica: LocalReplica) -> RebalanceReport.Flags {
         let flags: RebalanceReport.Flags = isReceiving ? .isReceiving : []
         return lacksSpace(replica) || moves.isOutOfSpace ? flags.union(.isOutOfSpace) : flags
     }
@@ -594,7 +593,7 @@ extension ReplicaRecovery {
     /// Discards what would corrupt the partitions that come to this node.
     private func prepareStore(
         for new: Topology, after old: Topology?, changed: PartitionSet,
-        _ context: borrowing NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let id = context.id
         guard let old else {
@@ -616,43 +615,42 @@ extension ReplicaRecovery {
     }
 
     /// Retries the moves that have failed. Must be called periodically.
-    package mutating func tickMoves(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func tickMoves(_ context: NodeContext, _ replica: LocalReplica) {
         if moves.postponed.isEmpty { moves.avoidedSources = [] }
         if !moves.isOutOfSpace || !context.configuration.plantedBugs.contains(.abandonedMoves) {
             moves.postponed = PartitionSet()
         }
-        syncCatchUps(&replica)
-        advanceMoves(&context, &replica)
+        syncCatchUps(replica)
+        advanceMoves(context, replica)
     }
 
     /// Starts the pulls that the limits allow, and records the catch-ups that are complete.
-    package mutating func advanceMoves(_ context: inout NodeContext, _ replica: inout LocalReplica)
-    {
+    package mutating func advanceMoves(_ context: NodeContext, _ replica: LocalReplica) {
         moves.resumeAt = .distantFuture
-        dropObsoletePartitions(&context, &replica)
+        dropObsoletePartitions(context, replica)
         guard let topology = context.topology, topology.plan != nil else { return }
         if context.topologyVerifiedAt != nil {
-            startCatchUps(topology, &context, &replica)
-            startCopies(topology, &context, &replica)
+            startCatchUps(topology, context, replica)
+            startCopies(topology, context, replica)
         }
-        sendThrottledPulls(&context, replica)
+        sendThrottledPulls(context, replica)
         // One checkpoint covers the catch-ups of a whole epoch, or those of one tick.
         if replica.moves.needsSync, partitions(pulledFor: .catchUp).isEmpty {
-            syncCatchUps(&replica)
+            syncCatchUps(replica)
         }
         if replica.moves.endSync(durableSequence: replica.persistence.durableSequence) {
-            context.events.append(.transfersAdvanced)
+            context.emit(.transfersAdvanced)
         }
     }
 
-    private func syncCatchUps(_ replica: inout LocalReplica) {
+    private func syncCatchUps(_ replica: LocalReplica) {
         guard replica.moves.needsSync else { return }
         let sequence = replica.isPersistent ? replica.requestCheckpoint() : 0
         replica.moves.beginSync(sequence: sequence)
     }
 
     private mutating func dropObsoletePartitions(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard replica.moves.dropCount > 0 else { return }
         var dropped = 0
@@ -668,13 +666,13 @@ extension ReplicaRecovery {
 
     /// The number of partitions to pull at once. A small partition takes a few round trips whatever
     /// the bandwidth, and a member that is stopping has little time for all of them.
-    private static func concurrency(_ context: borrowing NodeContext) -> Int {
+    private static func concurrency(_ context: NodeContext) -> Int {
         let isUrgent = context.peers.all.contains { $0.isStopping && $0.isConnected }
         return context.configuration.rebalance.concurrency * (isUrgent ? 8 : 1)
     }
 
     private mutating func startCatchUps(
-        _ topology: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ topology: Topology, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let running = partitions(pulledFor: .catchUp)
         var slots = Self.concurrency(context) - running.count
@@ -703,7 +701,7 @@ extension ReplicaRecovery {
     /// be the only one with a write at level ONE.
     private func missingSources(
         of partition: Partition, besides done: [NodeID], _ topology: Topology,
-        _ context: borrowing NodeContext
+        _ context: NodeContext
     ) -> [NodeID]? {
         let owners = topology.establishedOwners(of: partition)
         let quorum = topology.establishedQuorum(of: partition)
@@ -720,7 +718,7 @@ extension ReplicaRecovery {
 
     /// The reachable owners other than this node, in the order in which to try them.
     private func sources(
-        among owners: [NodeID], preferring preferred: NodeID?, _ context: borrowing NodeContext
+        among owners: [NodeID], preferring preferred: NodeID?, _ context: NodeContext
     ) -> [NodeID] {
         let reachable = owners.filter { $0 != context.id && context.isReachable($0) }
         let ordered = reachable.filter { $0 == preferred } + reachable.filter { $0 != preferred }
@@ -729,7 +727,7 @@ extension ReplicaRecovery {
     }
 
     private mutating func startCopies(
-        _ topology: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ topology: Topology, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let running = partitions(pulledFor: .copy)
         var slots = min(
@@ -756,7 +754,7 @@ extension ReplicaRecovery {
     }
 
     private mutating func sendThrottledPulls(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         while case let busy = busySources,
             let index = moves.throttled.firstIndex(where: { $0.isUrgent || !busy.contains($0.peer) }
@@ -771,14 +769,14 @@ extension ReplicaRecovery {
             }
             var pull = moves.throttled.remove(at: index)
             pull.chargedBytes = isUrgent ? 0 : moves.pacer.recordRequest(context)
-            requestPage(of: pull, &context, replica)
+            requestPage(of: pull, context, replica)
         }
     }
 
     /// Records the end of a pull for a move.
     private mutating func finishMovePull(
-        _ pull: PartitionPull, isComplete: Bool, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ pull: PartitionPull, isComplete: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         if !isComplete {
             moves.postponed.insert(pull.partition)
@@ -788,7 +786,7 @@ extension ReplicaRecovery {
         } else {
             replica.moves.recordCatchUp(of: pull.partition, with: pull.peer)
         }
-        advanceMoves(&context, &replica)
-        if !isReceiving { context.events.append(.transfersAdvanced) }
+        advanceMoves(context, replica)
+        if !isReceiving { context.emit(.transfersAdvanced) }
     }
 }

@@ -13,31 +13,31 @@ package struct TransferPacer {
     private var sourceBusyAt: Instant?
 
     /// Whether this node or one of its sources serves clients.
-    package func isUnderLoad(_ context: borrowing NodeContext) -> Bool {
+    package func isUnderLoad(_ context: NodeContext) -> Bool {
         let now = context.now.instant
         return context.isServingClients || sourceBusyAt.map { now - $0 < .seconds(1) } ?? false
     }
 
     /// When the next page may be requested. An idle node may run ahead, as timers are coarse.
-    func readyAt(_ context: borrowing NodeContext) -> Instant {
+    func readyAt(_ context: NodeContext) -> Instant {
         isUnderLoad(context) ? paidUntil : paidUntil - .milliseconds(5)
     }
 
     /// Charges a request, and returns the amount in bytes.
-    mutating func recordRequest(_ context: borrowing NodeContext) -> Int {
+    mutating func recordRequest(_ context: NodeContext) -> Int {
         paidUntil = max(paidUntil, context.now.instant) + time(for: pageEstimate, context)
         return pageEstimate
     }
 
     mutating func recordReply(
-        bytes: Int, charged: Int, isSourceBusy: Bool, _ context: borrowing NodeContext
+        bytes: Int, charged: Int, isSourceBusy: Bool, _ context: NodeContext
     ) {
         if isSourceBusy { sourceBusyAt = context.now.instant }
         paidUntil = paidUntil + time(for: bytes - charged, context)
         pageEstimate = bytes
     }
 
-    private func time(for bytes: Int, _ context: borrowing NodeContext) -> Duration {
+    private func time(for bytes: Int, _ context: NodeContext) -> Duration {
         var rate = max(1, context.configuration.rebalance.bandwidth)
         if isUnderLoad(context) { rate = min(rate, Self.limitsUnderLoad.bytesPerSecond) }
         return .nanoseconds(Int64(bytes) * 1_000_000_000 / Int64(rate))

@@ -88,11 +88,11 @@ extension TombstoneGC {
     /// Returns true if it is time to call `startPoll`: once per purge interval, and more often
     /// under memory pressure. Also updates the pressure and the excluded members, and expires an
     /// unanswered poll.
-    package mutating func isPollDue(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+    package mutating func isPollDue(_ context: NodeContext, _ replica: LocalReplica)
         -> Bool
     {
         pressure = measurePressure(context, replica)
-        updateExcludedMembers(&context)
+        updateExcludedMembers(context)
         if let deadline = poll?.deadline {
             if deadline <= context.now.instant { poll = nil }
             return false
@@ -108,7 +108,7 @@ extension TombstoneGC {
     }
 
     /// The factor by which early purges come sooner while tombstones displace cached values.
-    private func speedup(_ context: borrowing NodeContext) -> Int {
+    private func speedup(_ context: NodeContext) -> Int {
         let evictsByDeleting = context.limits.eviction == .volatileS3fifo
         return evictsByDeleting && pressure == .critical ? 4 : 1
     }
@@ -117,7 +117,7 @@ extension TombstoneGC {
     /// and `watermark`, below which no write is in flight. The time matters because timestamps can
     /// run ahead of the clock, while values expire only by the clock. The margin merely avoids
     /// retries, since a write rejected as too old is retried with a new version.
-    private func roundLimit(_ watermark: HybridTimestamp, _ context: borrowing NodeContext)
+    private func roundLimit(_ watermark: HybridTimestamp, _ context: NodeContext)
         -> HybridTimestamp
     {
         let repair = context.configuration.repair
@@ -131,8 +131,8 @@ extension TombstoneGC {
     /// Returns the partitions whose rounds this node coordinates and that have a tombstone to purge
     /// at or below `limit`.
     private func purgeablePartitions(
-        below limit: HybridTimestamp, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        below limit: HybridTimestamp, _ context: NodeContext,
+        _ replica: LocalReplica
     ) -> [Partition] {
         Partition.all.filter { partition in
             guard let earliest = replica.store.earliestPurge(in: partition), earliest <= limit
@@ -148,7 +148,7 @@ extension TombstoneGC {
     ///
     /// - Parameter watermark: this node's own watermark, below which it has no write in flight.
     package mutating func startPoll(
-        from watermark: HybridTimestamp, _ context: inout NodeContext, _ replica: inout LocalReplica
+        from watermark: HybridTimestamp, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard !purgeablePartitions(below: roundLimit(watermark, context), context, replica).isEmpty
         else {
@@ -166,34 +166,34 @@ extension TombstoneGC {
         for other in others {
             _ = context.send(WatermarkMessage(), request, to: other)
         }
-        advancePoll(&context, &replica)
+        advancePoll(context, replica)
     }
 
-    private func isAlive(_ member: NodeID, _ context: borrowing NodeContext) -> Bool {
+    private func isAlive(_ member: NodeID, _ context: NodeContext) -> Bool {
         let liveness = context.gossip.member(member)?.liveness
         return liveness == .alive || liveness == .suspect
     }
 
     package mutating func handleWatermarkReply(
         _ message: WatermarkReplyMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var poll, poll.request == request,
             poll.waiting.remove(peer) != nil
         else { return }
         poll.lowest = min(poll.lowest, message.watermark)
         self.poll = poll
-        advancePoll(&context, &replica)
+        advancePoll(context, replica)
     }
 
     private mutating func advancePoll(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let poll, poll.waiting.isEmpty else { return }
         self.poll = nil
         limit = roundLimit(poll.lowest, context)
         queue = purgeablePartitions(below: limit, context, replica).reversed()
-        startRounds(&context, &replica)
+        startRounds(context, replica)
     }
 }
 
@@ -204,7 +204,7 @@ extension TombstoneGC {
     /// Starts queued GC rounds, one per partition and up to `maxRounds` at a time. A round with no
     /// other owner completes synchronously, so each call scans a bounded number of keys and leaves
     /// the rest for later, to avoid stalling clients.
-    private mutating func startRounds(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    private mutating func startRounds(_ context: NodeContext, _ replica: LocalReplica) {
         var scannedKeys = 0
         while rounds.count < Self.maxRounds,
             scannedKeys < context.configuration.repair.purgeScanLimit,
@@ -216,35 +216,35 @@ extension TombstoneGC {
                 limit > replica.horizons[partition].stable
             else { continue }
             scannedKeys += replica.store.keys(in: partition)
-            startRound(of: partition, with: participants, &context, &replica)
+            startRound(of: partition, with: participants, context, replica)
         }
     }
 
     private mutating func startRound(
-        of partition: Partition, with participants: [NodeID], _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        of partition: Partition, with participants: [NodeID], _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         let includesAllOwners =
             participants.count == context.topology?.ownerIndexes(of: partition).count
         rounds[partition] = Round(
             limit: includesAllOwners ? limit : limit.partialLimit(round: context.nextID()),
             participants: participants, deadline: context.now.instant)
-        propose(partition, &context, &replica)
+        propose(partition, context, replica)
     }
 
     /// Asks the other owners in a GC round to reject writes up to the proposed purge timestamp, and
     /// to reply with a digest of their records up to it.
     private mutating func propose(
-        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ partition: Partition, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var round = rounds[partition], replica.state(of: partition, context).countsForQuorum
         else {
-            return abandon(partition, &context)
+            return abandon(partition, context)
         }
         let others = round.participants.filter { $0 != context.id }
         round.digest = replica.joinPurgeRound(for: partition, upTo: round.limit)
         round.request = context.nextID()
-        let isUnsynced = persistJoin(partition, round.request, for: context.id, context, &replica)
+        let isUnsynced = persistJoin(partition, round.request, for: context.id, context, replica)
         round.unsynced = isUnsynced ? [context.id] : []
         round.waiting = Set(others)
         round.differs = false
@@ -255,14 +255,14 @@ extension TombstoneGC {
         for owner in others {
             _ = context.send(message, round.request, to: owner)
         }
-        advanceRound(partition, &context, &replica)
+        advanceRound(partition, context, replica)
     }
 
     /// Joins a GC round that another owner has proposed. This node first starts rejecting writes up
     /// to the proposed timestamp, and only then computes the digest of its records up to it.
     package mutating func handlePropose(
         _ message: HorizonProposeMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         var ack = HorizonAckMessage(nil)
         let partition = message.partition
@@ -270,7 +270,7 @@ extension TombstoneGC {
             context.clock.observe(message.limit, at: context.now.wall)
         {
             ack.digest = replica.joinPurgeRound(for: partition, upTo: message.limit)
-            ack.isUnsynced = persistJoin(partition, request, for: peer, context, &replica)
+            ack.isUnsynced = persistJoin(partition, request, for: peer, context, replica)
             let wait =
                 context.timeouts.operation + (ack.isUnsynced ? checkpointTimeout(context) : .zero)
             joinedRounds[partition] = (message.limit, context.now.instant + wait)
@@ -280,7 +280,7 @@ extension TombstoneGC {
 
     package mutating func handleAck(
         _ message: HorizonAckMessage, _ request: UInt64, from peer: NodeID,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard
             let partition = rounds.first(where: { $0.value.request == request })?.key,
@@ -294,24 +294,24 @@ extension TombstoneGC {
                 context.markDirty(partition, at: peer)
             }
             rounds[partition] = round
-            advanceRound(partition, &context, &replica)
+            advanceRound(partition, context, replica)
         } else {
-            abandon(partition, &context)
+            abandon(partition, context)
             // The peer is recovering. It will adopt the round's result when it copies the
             // partition.
             let remaining = round.participants.filter { $0 != peer }
             if allowsPartialRound(remaining.count, of: partition, context) {
-                startRound(of: partition, with: remaining, &context, &replica)
+                startRound(of: partition, with: remaining, context, replica)
             }
         }
-        startRounds(&context, &replica)
+        startRounds(context, replica)
     }
 
     /// Completes the round once all participants have replied, or schedules a retry if their
     /// digests differ. The caller starts the next round, so that many synchronous rounds run in a
     /// loop instead of recursing.
     private mutating func advanceRound(
-        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ partition: Partition, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var round = rounds[partition], round.waiting.isEmpty else { return }
         if round.differs {
@@ -322,14 +322,14 @@ extension TombstoneGC {
             return
         }
         rounds[partition] = nil
-        guard !round.unsynced.isEmpty else { return complete(round, partition, &context, &replica) }
+        guard !round.unsynced.isEmpty else { return complete(round, partition, context, replica) }
         round.deadline = context.now.instant + checkpointTimeout(context)
         agreedRounds[partition] = round
     }
 
     func complete(
-        _ round: Round, _ partition: Partition, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+        _ round: Round, _ partition: Partition, _ context: NodeContext,
+        _ replica: LocalReplica
     ) {
         context.metrics.tombstoneGC.completedRounds += 1
         if !round.limit.isFullRoundLimit { context.metrics.tombstoneGC.partialRounds += 1 }
@@ -337,35 +337,35 @@ extension TombstoneGC {
         for owner in round.participants where owner != context.id {
             _ = context.send(message, context.nextID(), to: owner)
         }
-        replica.completePurgeRound(partition, upTo: round.limit, &context)
+        replica.completePurgeRound(partition, upTo: round.limit, context)
     }
 
     /// Abandons rounds whose replies are overdue, and retries rounds whose wait for anti-entropy
     /// has ended.
     package mutating func handleRoundTimeouts(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
-        requestOverdueResults(&context, replica)
+        requestOverdueResults(context, replica)
         guard inProgressCount > 0 else { return }
-        completeSyncedRounds(&context, &replica)
+        completeSyncedRounds(context, replica)
         let due = rounds.filter { $0.value.deadline <= context.now.instant }.keys
         for partition in due.sorted(by: { $0.number < $1.number }) {
             guard let round = rounds[partition], !round.isAwaitingAcks, round.retriesLeft > 0,
                 round.participants.allSatisfy({ context.isReachable($0) })
             else {
-                abandon(partition, &context)
+                abandon(partition, context)
                 continue
             }
             rounds[partition]?.retriesLeft -= 1
-            propose(partition, &context, &replica)
+            propose(partition, context, replica)
         }
-        startRounds(&context, &replica)
+        startRounds(context, replica)
     }
 
     /// Compares a partition with its other owners if the result of a round is overdue. They may
     /// have purged, and would then start no further round. Anti-entropy brings their stable point.
     private mutating func requestOverdueResults(
-        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         let overdue = joinedRounds.filter { $0.value.deadline <= context.now.instant }
         for (partition, round) in overdue.sorted(by: { $0.key.number < $1.key.number }) {
@@ -381,8 +381,8 @@ extension TombstoneGC {
     }
 
     /// Abandons the rounds of partitions whose owners have changed, and forgets former members.
-    package mutating func reroute(_ changed: PartitionSet, _ context: inout NodeContext) {
-        for partition in changed.elements { abandon(partition, &context) }
+    package mutating func reroute(_ changed: PartitionSet, _ context: NodeContext) {
+        for partition in changed.elements { abandon(partition, context) }
         for node in unreachableSince.keys where context.topology?.member(node) == nil {
             unreachableSince[node] = nil
             excluded.remove(node)
@@ -391,7 +391,7 @@ extension TombstoneGC {
 
     /// Abandons a round. Horizons that were already raised stay raised, which is safe; the next
     /// round raises them further.
-    mutating func abandon(_ partition: Partition, _ context: inout NodeContext) {
+    mutating func abandon(_ partition: Partition, _ context: NodeContext) {
         let round =
             rounds.removeValue(forKey: partition) ?? agreedRounds.removeValue(forKey: partition)
         guard round != nil else { return }
@@ -402,7 +402,7 @@ extension TombstoneGC {
 /// Fault injection for the simulator.
 extension TombstoneGC {
     /// Planted bug: purges tombstones by age, without agreement among the owners.
-    package mutating func purgeByAge(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    package mutating func purgeByAge(_ context: NodeContext, _ replica: LocalReplica) {
         let limit = HybridTimestamp(context.now.wall + .seconds(-1))
         for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
             replica.purgeWithoutAgreement(partition, upTo: limit)
@@ -416,7 +416,7 @@ extension TombstoneGC {
 extension TombstoneGC {
     /// Returns the owners that must agree in a round. Returns nil if this node is not the first
     /// reachable owner, or if an owner is unreachable and cannot be excluded.
-    private func participants(of partition: Partition, _ context: borrowing NodeContext)
+    private func participants(of partition: Partition, _ context: NodeContext)
         -> [NodeID]?
     {
         guard let topology = context.topology, !topology.isJoint(partition) else { return nil }
@@ -435,7 +435,7 @@ extension TombstoneGC {
     /// 1 in-sync owners, which together hold every write acknowledged at QUORUM. Recovery uses the
     /// same number (rule R5).
     private func allowsPartialRound(
-        _ count: Int, of partition: Partition, _ context: borrowing NodeContext
+        _ count: Int, of partition: Partition, _ context: NodeContext
     )
         -> Bool
     {
@@ -444,7 +444,7 @@ extension TombstoneGC {
 
     /// Tracks unreachable members. Under memory pressure, excludes any member that has been
     /// unreachable for a full operation timeout.
-    private mutating func updateExcludedMembers(_ context: inout NodeContext) {
+    private mutating func updateExcludedMembers(_ context: NodeContext) {
         for member in context.topology?.members ?? [] {
             guard !context.isReachable(member.id) else {
                 unreachableSince[member.id] = nil
@@ -470,7 +470,7 @@ extension TombstoneGC {
 
     /// Rates the memory pressure that tombstones cause on this node.
     private func measurePressure(
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     )
         -> TombstonePressure
     {
@@ -486,7 +486,7 @@ extension TombstoneGC {
 /// and drop its records.
 extension TombstoneGC {
     /// How long a round waits for the checkpoints of other participants.
-    private func checkpointTimeout(_ context: borrowing NodeContext) -> Duration {
+    private func checkpointTimeout(_ context: NodeContext) -> Duration {
         context.timeouts.operation * 4
     }
 
@@ -494,7 +494,7 @@ extension TombstoneGC {
     /// need not wait for one.
     private mutating func persistJoin(
         _ partition: Partition, _ request: UInt64, for coordinator: NodeID,
-        _ context: borrowing NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard replica.isPersistent else { return false }
         unsyncedJoins.removeAll { $0.partition == partition && $0.coordinator == coordinator }
@@ -507,7 +507,7 @@ extension TombstoneGC {
     }
 
     /// Reports the rounds that a checkpoint covers to their coordinators.
-    package mutating func checkpointWasWritten(_ sequence: UInt64, _ context: inout NodeContext) {
+    package mutating func checkpointWasWritten(_ sequence: UInt64, _ context: NodeContext) {
         let synced = unsyncedJoins.prefix { $0.sequence <= sequence }
         unsyncedJoins.removeFirst(synced.count)
         for join in synced {
@@ -531,7 +531,7 @@ extension TombstoneGC {
     /// Completes the rounds that are on all disks, within the limit on scanned keys, and abandons
     /// those whose checkpoints are overdue.
     private mutating func completeSyncedRounds(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         var scannedKeys = 0
         for (partition, round) in agreedRounds.sorted(by: { $0.key.number < $1.key.number }) {
@@ -539,11 +539,11 @@ extension TombstoneGC {
                 guard scannedKeys < context.configuration.repair.purgeScanLimit else { continue }
                 scannedKeys += replica.store.keys(in: partition)
                 agreedRounds[partition] = nil
-                complete(round, partition, &context, &replica)
+                complete(round, partition, context, replica)
             } else if (round.deadline <= context.now.instant && round.unsynced != [context.id])
                 || !round.unsynced.allSatisfy({ context.isReachable($0) })
             {
-                abandon(partition, &context)
+                abandon(partition, context)
             }
         }
     }

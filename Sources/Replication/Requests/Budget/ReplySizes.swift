@@ -14,12 +14,12 @@ package struct ReplyEstimate {
 package struct ReplySizes {
     /// A command on a key.
     struct Read: Hashable {
-        let key: Key
+        let key: GrepvineKey
         let command: String
     }
 
     /// Chunked collections, because parsing a root is too slow for every read.
-    var ofValues: [Key: ValueSize] = [:]
+    var ofValues: [GrepvineKey: ValueSize] = [:]
     /// The replies to reads whose size cannot be estimated.
     private(set) var ofReads: [Read: Int] = [:]
     /// The guesses of the requests that have a reservation or wait for one.

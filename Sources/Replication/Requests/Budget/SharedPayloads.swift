@@ -4,10 +4,12 @@ package import GrepvineDistCore
 package final class SharedPayloads {
     /// A version of a key.
     package struct RecordID: Hashable {
-        private let key: Key
-        private let version: Version
+        private let key: GrepvineKey
+        private let version: GrepvineVersion
 
-        package init(_ key: Key, _ version: Version) { (self.key, self.version) = (key, version) }
+        package init(_ key: GrepvineKey, _ version: GrepvineVersion) {
+            (self.key, self.version) = (key, version)
+        }
     }
 
     private struct Reference { weak var payload: Payload? }
@@ -37,7 +39,9 @@ package final class SharedPayloads {
     private var values: [RecordID: Reference] = [:]
 
     /// Returns a record whose value is being shared, unless it has expired.
-    package func record(_ key: Key, _ version: Version, at now: WallTime) -> Record? {
+    package func record(_ key: GrepvineKey, _ version: GrepvineVersion, at now: GrepvineTime)
+        -> Record?
+    {
         guard let record = values[RecordID(key, version)]?.payload?.record else { return nil }
         if let expiry = record.expiry, expiry <= now { return nil }
         return record

@@ -66,7 +66,7 @@ private struct ExportRun {
             + " (\(ByteSizeFormat.approximate(progress.bytes)))"
     }
 
-    mutating func run(_ client: Client) async throws {
+    mutating func run(_ client: GrepvineClient) async throws {
         defer { progress.clear() }
         while !reader.isFinished, !output.isClosed {
             for (key, result) in try await reader.next(client) { write(key, result) }
@@ -87,7 +87,9 @@ private struct ExportRun {
         return outcome.code == .success && omitted == 0
     }
 
-    private mutating func write(_ key: Key, _ result: Result<Entry, Failure>) {
+    private mutating func write(
+        _ key: GrepvineKey, _ result: Result<GrepvineEntry, GrepvineFailure>
+    ) {
         var line: [UInt8] = []
         switch result {
         case .failure(let failure): return omit(key, failure.cause)
@@ -106,16 +108,16 @@ private struct ExportRun {
         progress.add(bytes: line.count)
     }
 
-    private mutating func omit(_ key: Key, _ reason: String) {
+    private mutating func omit(_ key: GrepvineKey, _ reason: String) {
         omitted += 1
         progress.warn("\(JSONWriter.quoted(key.description)) was not exported: \(reason)")
     }
 }
 
-extension Entry {
+extension GrepvineEntry {
     /// The value, with the elements of a large hash or set sorted. Their stored order depends on
     /// how the collection grew, so the exports of equal data would otherwise differ.
-    fileprivate var exportedContents: (bytes: [UInt8], expiry: WallTime?) {
+    fileprivate var exportedContents: (bytes: [UInt8], expiry: GrepvineTime?) {
         guard contentType == .hash || contentType == .set, value.count > RestoreWriter.maxPlainSize
         else { return (value, expiry) }
         // The last line of a hash's record may hold the key's expiry, which must stay at the end.

@@ -12,18 +12,21 @@ final class BatchSender: @unchecked Sendable {
     /// How long a node gets no batches after a request to it has failed.
     private static let avoidance = Duration.seconds(5)
 
-    private let client: Client
+    private let client: GrepvineClient
     private let template: IngestBatch
     private let retries: RetryPolicy
-    private let nodes: [Address]
+    private let nodes: [GrepvineAddress]
     private let lock = Lock()
     private var turn = Int.random(in: 0..<1024)
     private var currentWindow = 1
-    private var avoidedUntil: [Address: Instant] = [:]
+    private var avoidedUntil: [GrepvineAddress: Instant] = [:]
     private var currentTotals = IngestResult()
 
     /// - Parameter template: A batch without documents, which has the options of the import.
-    init(client: Client, nodes: [Address], template: IngestBatch, retries: RetryPolicy) {
+    init(
+        client: GrepvineClient, nodes: [GrepvineAddress], template: IngestBatch,
+        retries: RetryPolicy
+    ) {
         (self.client, self.nodes, self.template, self.retries) = (client, nodes, template, retries)
     }
 
@@ -42,7 +45,7 @@ final class BatchSender: @unchecked Sendable {
     }
 
     /// Stores a batch. After a failure, some of its lines may be stored.
-    func send(_ batch: ImportBatch) async throws(Failure) -> IngestResult {
+    func send(_ batch: ImportBatch) async throws(GrepvineFailure) -> IngestResult {
         var result = batch.rejections
         for step in batch.steps {
             switch step {
@@ -53,7 +56,8 @@ final class BatchSender: @unchecked Sendable {
         return result
     }
 
-    private func ingest(_ documents: DocumentBuffer, _ isOrdered: Bool) async throws(Failure)
+    private func ingest(_ documents: DocumentBuffer, _ isOrdered: Bool)
+        async throws(GrepvineFailure)
         -> IngestResult
     {
         var batch = template
@@ -63,11 +67,11 @@ final class BatchSender: @unchecked Sendable {
         // Every attempt writes the same keys in the same order, so their counts do not add up.
         var (stored, attempted) = (0, 0)
         defer { addToTotals(stored: stored, of: attempted) }
-        return try await retries.run { () throws(Failure) in
+        return try await retries.run { () throws(GrepvineFailure) in
             let (node, start) = (nextNode(isOrdered), SystemClock.instant())
             defer { adjustWindow(latency: SystemClock.instant() - start) }
             var hasCounts = false
-            do throws(Failure) {
+            do throws(GrepvineFailure) {
                 let result = try await client.ingest(batch, at: node, timeout: timeout.current)
                 hasCounts = true
                 stored = max(stored, result.stored)
@@ -95,7 +99,7 @@ final class BatchSender: @unchecked Sendable {
 
     /// Returns the next node that has not failed recently, or nil to let the client choose.
     /// Ordered batches stay with one node, so that one clock assigns their versions.
-    private func nextNode(_ isOrdered: Bool) -> Address? {
+    private func nextNode(_ isOrdered: Bool) -> GrepvineAddress? {
         let now = SystemClock.instant()
         return lock.withLock {
             let usable = nodes.filter { avoidedUntil[$0] ?? now <= now }
@@ -104,12 +108,14 @@ final class BatchSender: @unchecked Sendable {
         }
     }
 
-    private func restore(_ record: ExportRecord, line: Int) async throws(Failure) -> IngestResult {
+    private func restore(_ record: ExportRecord, line: Int) async throws(GrepvineFailure)
+        -> IngestResult
+    {
         func rejection(_ code: String, _ reason: String) -> IngestResult {
             IngestResult(rejected: 1, errors: [IngestError(line: line, code: code, reason: reason)])
         }
         let key = template.prefix + record.key
-        if let reason = Key.validationError(key) {
+        if let reason = GrepvineKey.validationError(key) {
             return rejection(IngestError.invalidKey, reason)
         }
         var value = StoredValue(
@@ -120,7 +126,7 @@ final class BatchSender: @unchecked Sendable {
         let writer = RestoreWriter(client: client, level: template.consistency)
         var stored = 0
         defer { addToTotals(stored: stored, of: 1) }
-        let failure = try await writer.rejection(writing: value, to: Key(key), retries)
+        let failure = try await writer.rejection(writing: value, to: GrepvineKey(key), retries)
         if failure == nil { stored = 1 }
         return failure.map { rejection($0.code.rawValue, $0.cause) } ?? IngestResult(stored: 1)
     }

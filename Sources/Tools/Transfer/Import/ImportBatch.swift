@@ -63,7 +63,7 @@ struct ImportBatch: Sendable {
         addIngest(unsent..<documents.count, of: documents)
     }
 
-    private mutating func insert(_ key: [UInt8]) { keyHashes.insert(Key(key).hashValue) }
+    private mutating func insert(_ key: [UInt8]) { keyHashes.insert(GrepvineKey(key).hashValue) }
 
     private mutating func addIngest(_ indices: Range<Int>, of documents: DocumentBuffer) {
         guard !indices.isEmpty else { return }

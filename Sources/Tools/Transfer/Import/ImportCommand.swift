@@ -69,7 +69,7 @@ private struct Importer {
         try input.refuseRDB(head: head[...])
     }
 
-    func run(_ client: Client) async throws -> ExitCode {
+    func run(_ client: GrepvineClient) async throws -> ExitCode {
         // This comes first, so that a wrong address or token fails before a large file is hashed.
         let nodes = try await client.topology().members.filter { $0.state != .leaving }
         // Files under /proc have content although their size is 0.
@@ -108,7 +108,7 @@ private struct Importer {
                     + (invocation.arguments.count > 1 ? " of \(input.name)" : "")
                     + (totals.unconfirmed > 0 ? more : ""))
             // The outcome of the last request may be that nothing was written.
-            if let failure = error as? Failure, totals.stored + totals.unconfirmed > 0 {
+            if let failure = error as? GrepvineFailure, totals.stored + totals.unconfirmed > 0 {
                 throw failure.with(.partial)
             }
             throw error

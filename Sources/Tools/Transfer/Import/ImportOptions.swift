@@ -11,7 +11,7 @@ struct ImportOptions: Sendable {
     let keyField: [UInt8]?
     let isText: Bool
     let timeToLive: Duration?
-    let consistency: Consistency?
+    let consistency: GrepvineConsistency?
     let maxLineSize: Int
 
     init(_ values: ResolvedSettings) {

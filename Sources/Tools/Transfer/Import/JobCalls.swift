@@ -5,11 +5,11 @@ import GrepvineDistCore
 struct JobCalls: Sendable {
     private static let maxIDs = 16
 
-    let client: Client
+    let client: GrepvineClient
     let retries: RetryPolicy
 
-    func send(_ request: JobRequest) async throws(Failure) -> (job: Job, lease: JobLease?) {
-        try await retries.run { () throws(Failure) in try await client.job(request) }
+    func send(_ request: JobRequest) async throws(GrepvineFailure) -> (job: Job, lease: JobLease?) {
+        try await retries.run { () throws(GrepvineFailure) in try await client.job(request) }
     }
 
     /// Returns the unfinished job of an import, or starts a new one.
@@ -38,9 +38,9 @@ struct JobCalls: Sendable {
     }
 
     /// Returns nil if a job of another user has the ID.
-    private func create(_ work: ImportJob, id: String) async throws(Failure) -> Job? {
-        try await retries.run { () throws(Failure) in
-            do throws(Failure) {
+    private func create(_ work: ImportJob, id: String) async throws(GrepvineFailure) -> Job? {
+        try await retries.run { () throws(GrepvineFailure) in
+            do throws(GrepvineFailure) {
                 return try await client.job(.create(.importFile(work), id: id, restarts: true)).job
             } catch {
                 guard error.code == .jobExists else { throw error }
@@ -49,7 +49,7 @@ struct JobCalls: Sendable {
         }
     }
 
-    private func find(_ id: String) async throws(Failure) -> Job? {
+    private func find(_ id: String) async throws(GrepvineFailure) -> Job? {
         do {
             return try await send(.show(id)).job
         } catch {

@@ -40,7 +40,7 @@ struct LoadRun {
     private let console: Console
     private let naming: PathToKeyMapping
     private let maxDocuments: Int
-    private let level: Consistency?
+    private let level: GrepvineConsistency?
     private let maxValueSize: Int
     private let isJSON: Bool
     private let cluster: ClientFactory
@@ -58,7 +58,7 @@ struct LoadRun {
         cluster = invocation.cluster
     }
 
-    func run(_ client: Client) async -> ExitCode {
+    func run(_ client: GrepvineClient) async -> ExitCode {
         let evictions = await EvictionCheck(client, console)
         var progress = TransferProgress(
             "files", total: walk.files.count, totalBytes: walk.totalBytes, on: console)
@@ -86,27 +86,29 @@ struct LoadRun {
         return await evictions.finish(report.exitCode)
     }
 
-    private func store(_ file: DocumentFile, _ client: Client) async -> Outcome {
+    private func store(_ file: DocumentFile, _ client: GrepvineClient) async -> Outcome {
         func rejection(_ reason: String) -> RejectedPath {
             RejectedPath(path: file.path, reason: reason)
         }
         guard let key = naming.key(for: file.path) else {
             return .rejected(
-                rejection("key would be empty or longer than the limit of \(Key.maxLength) bytes"))
+                rejection(
+                    "key would be empty or longer than the limit of \(GrepvineKey.maxLength) bytes")
+            )
         }
         let bytes: [UInt8]
         do { bytes = try FileReader.read(file.path, limit: maxValueSize) } catch {
             return .rejected(rejection(error.reason))
         }
-        var type = ContentType(path: file.path, content: bytes)
+        var type = GrepvineContentType(path: file.path, content: bytes)
         do throws(SchemaViolation) {
             let plan = DocumentPlan(type: type, expiration: nil, rule: (ttl: nil, schema: nil))
             _ = try plan.check(bytes)
         } catch {
             // The extension is wrong, so the content decides.
-            type = ContentType(path: [], content: bytes)
+            type = GrepvineContentType(path: [], content: bytes)
         }
-        do throws(Failure) {
+        do throws(GrepvineFailure) {
             try await client.setWithRetries(key, bytes, type, at: level)
             return .stored(bytes: bytes.count)
         } catch {
@@ -121,13 +123,14 @@ struct LoadRun {
     }
 }
 
-extension Client {
+extension GrepvineClient {
     /// Sets a value, retrying transient errors with exponential backoff. Retrying is safe because
     /// it writes the same bytes.
     func setWithRetries(
-        _ key: Key, _ bytes: [UInt8], _ type: ContentType, expiration: Expiration = .never,
-        at level: Consistency?
-    ) async throws(Failure) {
+        _ key: GrepvineKey, _ bytes: [UInt8], _ type: GrepvineContentType,
+        expiration: GrepvineExpiration = .never,
+        at level: GrepvineConsistency?
+    ) async throws(GrepvineFailure) {
         _ = try await RetryPolicy.run(attempts: 6, while: \.isRetryable) {
             try await set(key, bytes, contentType: type, expiration: expiration, consistency: level)
         }

@@ -7,14 +7,14 @@ struct PathToKeyMapping: Sendable {
 
     /// Returns the key for a file's path; nil if nothing remains after `--strip` or the key would
     /// exceed the maximum key length.
-    func key(for path: [UInt8]) -> Key? {
+    func key(for path: [UInt8]) -> GrepvineKey? {
         let rest = path.starts(with: strip.bytes) ? path.dropFirst(strip.bytes.count) : path[...]
         let name = prefix.bytes + rest
-        return rest.isEmpty || name.count > Key.maxLength ? nil : Key(name)
+        return rest.isEmpty || name.count > GrepvineKey.maxLength ? nil : GrepvineKey(name)
     }
 }
 
-extension ContentType {
+extension GrepvineContentType {
     private static let textExtensions: Set = [
         "txt", "text", "md", "rst", "log", "csv", "tsv", "html", "htm", "xml", "yaml", "yml",
         "toml", "ini", "conf", "cfg", "c", "h", "cc", "cpp", "hpp", "swift", "rs", "go", "py", "js",

@@ -36,7 +36,7 @@ struct Migration {
     }
 
     /// Throws if a database of the cluster has a key that the copy could replace.
-    private func requireNoKeys(in database: Int, _ client: Client) async throws {
+    private func requireNoKeys(in database: Int, _ client: GrepvineClient) async throws {
         let pattern = options.pattern ?? Array("*".utf8)
         let prefix = options.prefix(of: database)
         let start = prefix + RedisGlob.literalPrefix(of: pattern)
@@ -45,7 +45,7 @@ struct Migration {
                 DatabaseKeyPrefix.name(of: key.bytes, in: database) != nil
                     && RedisGlob.matches(pattern[...], key.bytes.dropFirst(prefix.count))
             }
-        } catch let failure as Failure where failure.code == .permissionDenied {
+        } catch let failure as GrepvineFailure where failure.code == .permissionDenied {
             throw CommandError(
                 "these credentials may not list the keys that the copy could replace in database"
                     + " \(database); nothing was written; narrow the copy with --match or --prefix,"
@@ -53,7 +53,9 @@ struct Migration {
         }
     }
 
-    private func mode(_ client: Client, _ nodes: [Address]) async -> MigrationWriter.Mode {
+    private func mode(_ client: GrepvineClient, _ nodes: [GrepvineAddress]) async
+        -> MigrationWriter.Mode
+    {
         let values = invocation.values
         guard values[.migrationDryRun] else {
             return .write(
@@ -112,7 +114,7 @@ struct Migration {
 
     /// Copies the keys of one server. Returns false if the whole copy must stop.
     private func copy(
-        _ scanner: SourceScanner, at address: Address, with writer: MigrationWriter,
+        _ scanner: SourceScanner, at address: GrepvineAddress, with writer: MigrationWriter,
         _ report: inout MigrationReport
     ) async -> Bool {
         var (batch, nextRead) = ([SourceKey](), SystemClock.instant())

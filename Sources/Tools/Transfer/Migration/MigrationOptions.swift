@@ -9,7 +9,7 @@ struct MigrationOptions: Sendable {
     ]
     private static let noSource = CommandError("`import` needs a FILE or --from URL")
 
-    let address: Address
+    let address: GrepvineAddress
     let tls: TLSContext?
     /// The arguments of AUTH; empty if the source needs none.
     let login: [[UInt8]]
@@ -97,7 +97,7 @@ struct MigrationOptions: Sendable {
         guard let ca = values[.fromCA] else {
             throw CommandError("a rediss:// URL needs --from-ca")
         }
-        let files = TLSConfiguration(
+        let files = GrepvineTLSConfiguration(
             caFile: ca, certificateFile: values[.fromCert],
             keyFile: values[.fromKey])
         do { return try TLSContext(files) } catch { throw CommandError("\(error)") }

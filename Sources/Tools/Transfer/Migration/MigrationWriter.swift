@@ -9,7 +9,7 @@ struct MigrationWriter: Sendable {
         /// The key cannot be copied, but others can.
         case rejected(reason: String)
         /// The cluster failed the write in a way that ends the copy.
-        case failed(Failure)
+        case failed(GrepvineFailure)
     }
 
     enum Mode: Sendable {
@@ -50,7 +50,7 @@ struct MigrationWriter: Sendable {
             if let reason = Self.defect(of: key, in: source.database) {
                 return .rejected(reason: reason)
             }
-            return await write(value, to: Key(key))
+            return await write(value, to: GrepvineKey(key))
         }
     }
 
@@ -61,10 +61,10 @@ struct MigrationWriter: Sendable {
         guard DatabaseKeyPrefix.name(of: key, in: database) != nil else {
             return "in Grepvine, this name belongs to another database"
         }
-        return Key.validationError(key)
+        return GrepvineKey.validationError(key)
     }
 
-    private func write(_ value: StoredValue, to key: Key) async -> Outcome {
+    private func write(_ value: StoredValue, to key: GrepvineKey) async -> Outcome {
         switch mode {
         case .check(let limit):
             return value.sizeError(under: key, maxValueSize: limit).map { .rejected(reason: $0) }

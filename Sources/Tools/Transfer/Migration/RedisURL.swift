@@ -8,7 +8,7 @@ struct RedisURL: Hashable, Sendable {
         "redis://": false, "rediss://": true, "valkey://": false, "valkeys://": true,
     ]
 
-    let address: Address
+    let address: GrepvineAddress
     let usesTLS: Bool
     private(set) var user: [UInt8]?
     private(set) var password: [UInt8]?

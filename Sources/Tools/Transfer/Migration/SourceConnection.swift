@@ -42,7 +42,8 @@ final class SourceConnection {
 
     /// Connects to the first of the host's addresses that answers, and logs in.
     static func open(
-        _ address: Address, _ options: MigrationOptions, isStopped: @escaping @Sendable () -> Bool
+        _ address: GrepvineAddress, _ options: MigrationOptions,
+        isStopped: @escaping @Sendable () -> Bool
     ) throws(SourceError) -> SourceConnection {
         var failure = SourceError(.unreachable, "the host has no address")
         for peer in try reaching({ try Resolver.resolve(address) }) {

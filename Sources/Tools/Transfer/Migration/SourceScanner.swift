@@ -39,7 +39,7 @@ final class SourceScanner: @unchecked Sendable {
         "CLUSTERDOWN The cluster", "LOADING", "BUSY", "MASTERDOWN", "NOAUTH", "OOM",
     ]
 
-    private let address: Address
+    private let address: GrepvineAddress
     private let initial: SourceState
     private let options: MigrationOptions
     private let isStopped: @Sendable () -> Bool
@@ -53,7 +53,7 @@ final class SourceScanner: @unchecked Sendable {
     private var requested = 0
 
     init(
-        _ address: Address, _ state: SourceState, _ options: MigrationOptions,
+        _ address: GrepvineAddress, _ state: SourceState, _ options: MigrationOptions,
         isStopped: @escaping @Sendable () -> Bool
     ) {
         (self.address, initial, self.options) = (address, state, options)
@@ -187,13 +187,15 @@ final class SourceScanner: @unchecked Sendable {
         return decode(payload, isJSON: key.isJSON, expiry: time == -1 ? nil : expiry(time))
     }
 
-    private func expiry(_ time: Int64) -> WallTime {
-        guard !initial.hasAbsoluteExpiry else { return WallTime(milliseconds: time) }
+    private func expiry(_ time: Int64) -> GrepvineTime {
+        guard !initial.hasAbsoluteExpiry else { return GrepvineTime(milliseconds: time) }
         let (sum, overflows) = SystemClock.wall().milliseconds.addingReportingOverflow(time)
-        return WallTime(milliseconds: overflows ? .max : sum)
+        return GrepvineTime(milliseconds: overflows ? .max : sum)
     }
 
-    private func decode(_ payload: [UInt8], isJSON: Bool, expiry: WallTime?) -> SourceKey.Content {
+    private func decode(_ payload: [UInt8], isJSON: Bool, expiry: GrepvineTime?)
+        -> SourceKey.Content
+    {
         do {
             var value =
                 isJSON

@@ -94,15 +94,15 @@ struct SourceState: Hashable, Sendable {
     /// Returns the primaries in a reply to CLUSTER SLOTS, each once; nil if it is malformed.
     ///
     /// - Parameter seed: The node that replied. An empty or null host stands for its host.
-    static func primaries(in reply: RESPValue, from seed: Address) -> [Address]? {
+    static func primaries(in reply: RESPValue, from seed: GrepvineAddress) -> [GrepvineAddress]? {
         guard let ranges = reply.elements else { return nil }
-        var primaries: Set<Address> = []
+        var primaries: Set<GrepvineAddress> = []
         for range in ranges {
             guard let node = range.elements?.dropFirst(2).first?.elements, node.count >= 2,
                 case .integer(let number) = node[1], let port = UInt16(exactly: number)
             else { return nil }
             let host = (node[0].text ?? "").utf8.prefix(255).printable
-            primaries.insert(Address(host: host.isEmpty ? seed.host : host, port: port))
+            primaries.insert(GrepvineAddress(host: host.isEmpty ? seed.host : host, port: port))
         }
         return primaries.count <= Slot.count ? primaries.sorted() : nil
     }

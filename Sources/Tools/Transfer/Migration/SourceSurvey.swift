@@ -6,7 +6,7 @@ import GrepvineTransport
 /// Its calls block.
 struct SourceSurvey: Sendable {
     /// A standalone server, or the primaries of a cluster that could be reached.
-    private(set) var servers: [(address: Address, state: SourceState)] = []
+    private(set) var servers: [(address: GrepvineAddress, state: SourceState)] = []
     /// The reasons why the copy may be incomplete.
     private(set) var problems: [String] = []
     /// The names of the libraries of Redis Functions, which Grepvine does not support.
@@ -65,7 +65,7 @@ struct SourceSurvey: Sendable {
         }
     }
 
-    private mutating func add(_ address: Address, _ connection: SourceConnection)
+    private mutating func add(_ address: GrepvineAddress, _ connection: SourceConnection)
         throws(SourceError)
     {
         let state = try SourceState(of: connection)

@@ -135,7 +135,8 @@ extension MsgpackReader {
         }
         return GrepvineChange(
             key: key, version: version, kind: kind,
-            contentType: try readNilIfPresent() ? nil : ContentType(rawValue: try readUInt8()),
+            contentType: try readNilIfPresent()
+                ? nil : GrepvineContentType(rawValue: try readUInt8()),
             expiry: try readOptionalTime(), value: try readNilIfPresent() ? nil : try readBytes())
     }
 }

@@ -69,7 +69,7 @@ package struct BatchFrameReader {
     package mutating func nextID() -> UInt64? { take(8)?.word(at: 0) }
 
     /// Returns the next item of a `versionBatchReply` frame.
-    package mutating func nextVersion() -> (id: UInt64, version: Version)? {
+    package mutating func nextVersion() -> (id: UInt64, version: GrepvineVersion)? {
         take(24).map { ($0.word(at: 0), $0.version(at: 8)) }
     }
 
@@ -86,7 +86,7 @@ package struct BatchFrameReader {
     ///
     /// - Parameter key: Returns the key that a request ID is expected to have, which saves a copy.
     package mutating func nextRecord(
-        key: (UInt64) -> Key? = { _ in nil }
+        key: (UInt64) -> GrepvineKey? = { _ in nil }
     ) -> (id: UInt64, record: Record)? {
         guard rest.count > 8 + RecordLayout.headerSize else { return nil }
         let bytes = UnsafeRawBufferPointer(rebasing: rest[8...])

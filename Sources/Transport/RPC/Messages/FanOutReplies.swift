@@ -7,7 +7,7 @@ package enum FanOutReplies {
     /// is nil if the node does not own the key. `key` returns the key of a read, if it is known.
     package static func decode(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer,
-        key: (UInt64) -> Key? = { _ in nil },
+        key: (UInt64) -> GrepvineKey? = { _ in nil },
         write: (UInt64, WriteCoordinator.Reply) -> Void,
         read: (UInt64, (Bool) -> ReplicaReadReply?) -> Void
     ) -> Bool {
@@ -52,11 +52,11 @@ extension ReadCoordinator {
     }
 
     /// Returns the result of a client's read of `key`, or nil if a node must coordinate the read.
-    package func clientResponse(_ outcome: Outcome, of key: Key) -> Response? {
+    package func clientResponse(_ outcome: Outcome, of key: GrepvineKey) -> Response? {
         switch outcome {
         case .value(let record) where record.key == key:
             .entry(
-                Entry(
+                GrepvineEntry(
                     value: record.value, contentType: record.contentType, version: record.version,
                     expiry: record.expiry, mayBeStale: mayBeStale))
         case .absent, .tombstone, .expired, .evicted: .entry(nil)

@@ -60,7 +60,7 @@ extension MsgpackWriter {
     }
 
     /// Writes an absolute time as a number, and a relative age as a one-element array.
-    private mutating func writeBound(age: Duration?, time: WallTime?) {
+    private mutating func writeBound(age: Duration?, time: GrepvineTime?) {
         guard let age else { return write(optional: time.map { Int(max(0, $0.milliseconds)) }) }
         writeArray(count: 1)
         write(count: Int(max(0, age.wholeMilliseconds)))
@@ -169,7 +169,7 @@ extension MsgpackReader {
         case .keyPrefix: query.keyPrefix = try readKeyPrefix()
         case .contentType:
             if try readNilIfPresent() { return }
-            query.filter.contentType = ContentType(rawValue: try readUInt8())
+            query.filter.contentType = GrepvineContentType(rawValue: try readUInt8())
         case .atLeast: query.atLeast = try readSeen()
         case .consistency: query.consistency = try readBool() ? .quorum : .one
         case .order: query.order = try readMode("an order of hits")
@@ -200,15 +200,15 @@ extension MsgpackReader {
         }
     }
 
-    private mutating func readBound() throws(MsgpackError) -> (Duration?, WallTime?) {
+    private mutating func readBound() throws(MsgpackError) -> (Duration?, GrepvineTime?) {
         if try enterSingleElementArrayIfPresent() { return (.milliseconds(try readCount()), nil) }
-        return (nil, try readOptionalCount().map { WallTime(milliseconds: Int64($0)) })
+        return (nil, try readOptionalCount().map { GrepvineTime(milliseconds: Int64($0)) })
     }
 
     mutating func readKeyPrefix() throws(MsgpackError) -> [UInt8] {
         let prefix = try readBytes()
-        guard prefix.count <= Key.maxLength else {
-            throw .invalid("a key prefix of at most \(Key.maxLength) bytes")
+        guard prefix.count <= GrepvineKey.maxLength else {
+            throw .invalid("a key prefix of at most \(GrepvineKey.maxLength) bytes")
         }
         return prefix
     }
@@ -251,8 +251,8 @@ extension MsgpackReader {
     mutating func readHit(into hits: inout HitList) throws(MsgpackError) {
         try enterArray(8)
         let key = try readSlice()
-        guard (1...Key.maxLength).contains(key.count) else {
-            throw .invalid("a key of 1 to \(Key.maxLength) bytes")
+        guard (1...GrepvineKey.maxLength).contains(key.count) else {
+            throw .invalid("a key of 1 to \(GrepvineKey.maxLength) bytes")
         }
         let version = try readVersion()
         var totals = HitList.Totals(matchingLines: try readCount(), matches: try readCount())

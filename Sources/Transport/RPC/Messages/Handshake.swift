@@ -47,7 +47,7 @@ package struct HandshakeHello: Hashable, Sendable {
     /// A client's token or password.
     package var credentials: Credentials?
     /// The address at which peers reach a node; nil for clients.
-    package var address: Address?
+    package var address: GrepvineAddress?
 
     /// Whether the sender claims to be a member, by its role or by naming a node.
     package var claimsMembership: Bool { role == .node || node != nil }
@@ -96,9 +96,9 @@ package struct HandshakeWelcome: Hashable, Sendable {
 
 /// The reply that rejects a `HandshakeHello` and ends the connection.
 package struct HandshakeRejection: Hashable, Sendable {
-    package var failure: Failure
+    package var failure: GrepvineFailure
 
-    package init(_ failure: Failure) { self.failure = failure }
+    package init(_ failure: GrepvineFailure) { self.failure = failure }
 
     /// Creates the rejection for a caller that expects a different cluster. The message includes
     /// both cluster names, and both IDs if the names are equal.
@@ -109,7 +109,7 @@ package struct HandshakeRejection: Hashable, Sendable {
         let our = name(ours, idsDiffer ? oursID : nil)
         let their = name(theirs, idsDiffer ? theirsID : nil)
         return HandshakeRejection(
-            Failure(
+            GrepvineFailure(
                 .wrongCluster,
                 "this node belongs to cluster \(our), the caller expected cluster \(their)"))
     }
@@ -120,7 +120,7 @@ package struct HandshakeRejection: Hashable, Sendable {
         ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>
     ) -> HandshakeRejection {
         HandshakeRejection(
-            Failure(
+            GrepvineFailure(
                 .unsupportedProtocol,
                 "this node supports protocol versions \(ours.lowerBound) to"
                     + " \(ours.upperBound), the caller supports \(theirs.lowerBound) to"
@@ -132,9 +132,9 @@ package struct HandshakeRejection: Hashable, Sendable {
     }
 }
 
-extension Failure.Code {
+extension GrepvineFailure.Code {
     /// The two sides of a connection have no protocol version in common.
-    package static let unsupportedProtocol = Failure.Code(rawValue: "unsupported-protocol")
+    package static let unsupportedProtocol = GrepvineFailure.Code(rawValue: "unsupported-protocol")
 }
 
 extension HandshakeHello: MsgpackMessage {

@@ -202,8 +202,8 @@ extension MsgpackReader {
         try readNilIfPresent() ? nil : try readUInt()
     }
 
-    mutating func readTime() throws(MsgpackError) -> WallTime {
-        WallTime(milliseconds: try readInt())
+    mutating func readTime() throws(MsgpackError) -> GrepvineTime {
+        GrepvineTime(milliseconds: try readInt())
     }
 
     fileprivate mutating func readJobPart() throws(MsgpackError) -> JobPart {

@@ -9,17 +9,17 @@ extension MsgpackWriter {
         if let id { write(id) } else { writeNil() }
     }
 
-    package mutating func write(_ version: Version) {
+    package mutating func write(_ version: GrepvineVersion) {
         writePair(version.clock.rawValue, version.origin)
     }
 
-    package mutating func write(_ version: Version?) {
+    package mutating func write(_ version: GrepvineVersion?) {
         if let version { write(version) } else { writeNil() }
     }
 
-    package mutating func write(_ key: Key) { write(binary: key.bytes) }
+    package mutating func write(_ key: GrepvineKey) { write(binary: key.bytes) }
 
-    package mutating func write(_ level: Consistency?) {
+    package mutating func write(_ level: GrepvineConsistency?) {
         switch level {
         case nil: writeNil()
         case .one: write(1)
@@ -31,7 +31,7 @@ extension MsgpackWriter {
 
     /// Writes an expiration: nil for `never`, true for `keep`, Unix milliseconds for `at`, and a
     /// one-element array of milliseconds for `after`.
-    package mutating func write(_ expiration: Expiration) {
+    package mutating func write(_ expiration: GrepvineExpiration) {
         switch expiration {
         case .never: writeNil()
         case .keep: write(true)
@@ -42,11 +42,11 @@ extension MsgpackWriter {
         }
     }
 
-    package mutating func write(_ time: WallTime?) {
+    package mutating func write(_ time: GrepvineTime?) {
         if let time { write(time.milliseconds) } else { writeNil() }
     }
 
-    package mutating func write(_ address: Address) {
+    package mutating func write(_ address: GrepvineAddress) {
         writeArray(count: 2)
         write(address.host)
         write(UInt64(address.port))
@@ -62,7 +62,7 @@ extension MsgpackWriter {
         if let count { write(count: count) } else { writeNil() }
     }
 
-    package mutating func write(_ failure: Failure) {
+    package mutating func write(_ failure: GrepvineFailure) {
         writeArray(count: 5)
         write(failure.code.rawValue)
         write(failure.message)
@@ -109,24 +109,24 @@ extension MsgpackReader {
         try readNilIfPresent() ? nil : try readNodeID()
     }
 
-    package mutating func readVersion() throws(MsgpackError) -> Version {
+    package mutating func readVersion() throws(MsgpackError) -> GrepvineVersion {
         let (clock, origin) = try readPair()
-        return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
+        return GrepvineVersion(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 
-    package mutating func readOptionalVersion() throws(MsgpackError) -> Version? {
+    package mutating func readOptionalVersion() throws(MsgpackError) -> GrepvineVersion? {
         try readNilIfPresent() ? nil : try readVersion()
     }
 
-    package mutating func readKey() throws(MsgpackError) -> Key {
+    package mutating func readKey() throws(MsgpackError) -> GrepvineKey {
         let bytes = try readBytes()
-        guard (1...Key.maxLength).contains(bytes.count) else {
-            throw .invalid("a key of 1 to \(Key.maxLength) bytes")
+        guard (1...GrepvineKey.maxLength).contains(bytes.count) else {
+            throw .invalid("a key of 1 to \(GrepvineKey.maxLength) bytes")
         }
-        return Key(bytes)
+        return GrepvineKey(bytes)
     }
 
-    package mutating func readConsistency() throws(MsgpackError) -> Consistency? {
+    package mutating func readConsistency() throws(MsgpackError) -> GrepvineConsistency? {
         if try readNilIfPresent() { return nil }
         switch try readUInt() {
         case 1: return .one
@@ -137,21 +137,21 @@ extension MsgpackReader {
         }
     }
 
-    package mutating func readExpiration() throws(MsgpackError) -> Expiration {
+    package mutating func readExpiration() throws(MsgpackError) -> GrepvineExpiration {
         if try readNilIfPresent() { return .never }
-        if let time = try? readInt() { return .at(WallTime(milliseconds: time)) }
+        if let time = try? readInt() { return .at(GrepvineTime(milliseconds: time)) }
         if try enterSingleElementArrayIfPresent() { return .after(.milliseconds(try readInt())) }
         guard try readBool() else { throw .invalid("an expiration") }
         return .keep
     }
 
-    package mutating func readOptionalTime() throws(MsgpackError) -> WallTime? {
-        try readNilIfPresent() ? nil : WallTime(milliseconds: try readInt())
+    package mutating func readOptionalTime() throws(MsgpackError) -> GrepvineTime? {
+        try readNilIfPresent() ? nil : GrepvineTime(milliseconds: try readInt())
     }
 
-    package mutating func readAddress() throws(MsgpackError) -> Address {
+    package mutating func readAddress() throws(MsgpackError) -> GrepvineAddress {
         try enterArray(2)
-        return Address(host: try readString(), port: try readUInt16())
+        return GrepvineAddress(host: try readString(), port: try readUInt16())
     }
 
     package mutating func readUInt16() throws(MsgpackError) -> UInt16 {
@@ -181,14 +181,15 @@ extension MsgpackReader {
         try readNilIfPresent() ? nil : try readCount()
     }
 
-    package mutating func readFailure() throws(MsgpackError) -> Failure {
+    package mutating func readFailure() throws(MsgpackError) -> GrepvineFailure {
         try enterArray(5)
-        let code = Failure.Code(rawValue: try readString())
+        let code = GrepvineFailure.Code(rawValue: try readString())
         let message = try readString()
         let isDefinite = try readBool()
         let version = try readOptionalVersion()
         let epoch = try readNilIfPresent() ? nil : try readUInt()
-        return Failure(code, message, isDefinite: isDefinite, version: version, epoch: epoch)
+        return GrepvineFailure(
+            code, message, isDefinite: isDefinite, version: version, epoch: epoch)
     }
 
     /// Reads an array, decoding each element with `read`. The declared count is safe to trust,

@@ -11,10 +11,10 @@ package import GrepvineDistCore
 package struct WriteMessage {
     /// For a conditional write: the replica accepts the record only if its stored version is not
     /// higher than this one.
-    package var expected: Version?
+    package var expected: GrepvineVersion?
     /// The Paxos ballot, if this write is phase 2 (accept) of an atomic command. The promise made
     /// to this ballot does not block the write (rule C2).
-    package var ballot: Version?
+    package var ballot: GrepvineVersion?
     package var admission = WriteAdmission.ordinary
     /// For a plain write: whether it can be acknowledged without a majority of the owners.
     package var isWeak = false
@@ -22,7 +22,7 @@ package struct WriteMessage {
     package static let size = 24
 
     /// Creates a write header. If both arguments are given, `expected` is ignored.
-    package init(expected: Version? = nil, ballot: Version? = nil) {
+    package init(expected: GrepvineVersion? = nil, ballot: GrepvineVersion? = nil) {
         self.expected = ballot == nil ? expected : nil
         self.ballot = ballot
     }
@@ -124,7 +124,7 @@ package struct WriteReplyMessage {
         }
     }
 
-    private static func reason(_ number: UInt64) -> Failure.Code {
+    private static func reason(_ number: UInt64) -> GrepvineFailure.Code {
         switch number {
         case 1: .tooLarge
         case 2: .clockSkew
@@ -147,7 +147,7 @@ package enum ReadMessage {
     package static func decode(
         _ body: UnsafeRawBufferPointer
     ) -> (wantsValue: Bool, key: UnsafeRawBufferPointer)? {
-        guard body.count > 8, body.count <= 8 + Key.maxLength, body.word(at: 0) <= 1 else {
+        guard body.count > 8, body.count <= 8 + GrepvineKey.maxLength, body.word(at: 0) <= 1 else {
             return nil
         }
         return (body.word(at: 0) == 1, UnsafeRawBufferPointer(rebasing: body[8...]))
@@ -161,14 +161,14 @@ package enum ReadMessage {
 /// The replica sends a read reply, or an empty rejection frame, after which the proposer retries
 /// later or with a higher ballot.
 package struct PaxosPrepareMessage: Hashable, Sendable {
-    package var ballot: Version
+    package var ballot: GrepvineVersion
     package var wantsValue = false
     /// The multi-key transaction that reserves the key through this Paxos promise, if any. Other
     /// proposers must learn that transaction's outcome before they preempt the promise.
     package var transaction: CommitRecord.ID?
 
     package init(
-        _ ballot: Version, wantsValue: Bool = false, for transaction: CommitRecord.ID? = nil
+        _ ballot: GrepvineVersion, wantsValue: Bool = false, for transaction: CommitRecord.ID? = nil
     ) {
         self.ballot = ballot
         self.wantsValue = wantsValue
@@ -195,7 +195,7 @@ package struct PaxosPrepareMessage: Hashable, Sendable {
         guard body.count > headerSize, body.word(at: 0) < 4 else { return nil }
         let flags = body.word(at: 0)
         let header = flags & 2 == 0 ? headerSize : 2 * headerSize
-        guard body.count > header, body.count <= header + Key.maxLength else { return nil }
+        guard body.count > header, body.count <= header + GrepvineKey.maxLength else { return nil }
         var message = PaxosPrepareMessage(body.version(at: 8), wantsValue: flags & 1 != 0)
         if flags & 2 != 0 {
             message.transaction = CommitRecord.ID(
@@ -211,12 +211,12 @@ package struct PaxosPrepareMessage: Hashable, Sendable {
 /// 32-byte header, then the key. There is no reply.
 package struct MissedWriteMessage: Hashable, Sendable {
     package var owner: NodeID
-    package var version: Version
-    package var key: Key
+    package var version: GrepvineVersion
+    package var key: GrepvineKey
 
     private static let headerSize = 32
 
-    package init(owner: NodeID, version: Version, key: Key) {
+    package init(owner: NodeID, version: GrepvineVersion, key: GrepvineKey) {
         self.owner = owner
         self.version = version
         self.key = key
@@ -231,11 +231,11 @@ package struct MissedWriteMessage: Hashable, Sendable {
     }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
-        let maxSize = Self.headerSize + Key.maxLength
+        let maxSize = Self.headerSize + GrepvineKey.maxLength
         guard body.count > Self.headerSize, body.count <= maxSize else { return nil }
         owner = NodeID(high: body.word(at: 0), low: body.word(at: 8))
         version = body.version(at: 16)
-        key = Key(Array(body[Self.headerSize...]))
+        key = GrepvineKey(Array(body[Self.headerSize...]))
     }
 }
 
@@ -345,7 +345,8 @@ extension UnsafeRawBufferPointer {
         UInt64(littleEndian: loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 
-    package func version(at offset: Int) -> Version {
-        Version(clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))
+    package func version(at offset: Int) -> GrepvineVersion {
+        GrepvineVersion(
+            clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))
     }
 }

@@ -219,7 +219,7 @@ extension Request {
         let key = try reader.readKey()
         let level = try reader.readConsistency()
         let value = try reader.readBytes()
-        let contentType = ContentType(rawValue: try reader.readUInt8())
+        let contentType = GrepvineContentType(rawValue: try reader.readUInt8())
         return .set(
             key, value: value, contentType, try reader.readExpiration(), level,
             retrying: try reader.readOptionalVersion())
@@ -238,7 +238,7 @@ extension MsgpackWriter {
     }
 
     fileprivate mutating func begin(
-        _ opcode: Request.Opcode, _ key: Key, _ level: Consistency?
+        _ opcode: Request.Opcode, _ key: GrepvineKey, _ level: GrepvineConsistency?
     ) {
         begin(opcode)
         write(key)

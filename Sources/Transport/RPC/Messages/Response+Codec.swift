@@ -141,7 +141,7 @@ extension MsgpackWriter {
         write(UInt64(tag.rawValue))
     }
 
-    package mutating func write(_ entry: Entry) {
+    package mutating func write(_ entry: GrepvineEntry) {
         writeArray(count: 5)
         write(binary: entry.value)
         write(UInt64(entry.contentType.rawValue))
@@ -150,7 +150,7 @@ extension MsgpackWriter {
         write(entry.mayBeStale)
     }
 
-    package mutating func write(_ receipt: WriteReceipt) {
+    package mutating func write(_ receipt: GrepvineWriteReceipt) {
         writeArray(count: 4)
         write(receipt.version)
         write(count: receipt.acks)
@@ -160,17 +160,17 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    package mutating func readEntry() throws(MsgpackError) -> Entry {
+    package mutating func readEntry() throws(MsgpackError) -> GrepvineEntry {
         try enterArray(5)
-        return Entry(
-            value: try readBytes(), contentType: ContentType(rawValue: try readUInt8()),
+        return GrepvineEntry(
+            value: try readBytes(), contentType: GrepvineContentType(rawValue: try readUInt8()),
             version: try readVersion(), expiry: try readOptionalTime(),
             mayBeStale: try readBool())
     }
 
-    package mutating func readReceipt() throws(MsgpackError) -> WriteReceipt {
+    package mutating func readReceipt() throws(MsgpackError) -> GrepvineWriteReceipt {
         try enterArray(4)
-        return WriteReceipt(
+        return GrepvineWriteReceipt(
             version: try readVersion(), acks: try readCount(), owners: try readCount(),
             existed: try readBool())
     }

@@ -14,7 +14,7 @@ struct JournalActivationTests {
         cluster.nodes.map { $0.node.store.keyChanges.journal != nil }
     }
 
-    private func interval(of key: Key, on test: TestNode) -> JournalCoverage.Interval? {
+    private func interval(of key: GrepvineKey, on test: TestNode) -> JournalCoverage.Interval? {
         var journal = test.node.journalService.journal
         journal?.updateCoverage(test.node.context, test.node.replica)
         return journal?.coverage[Partition(of: key)]
@@ -87,7 +87,7 @@ struct JournalActivationTests {
         let floor = try #require(interval(of: "b", on: owner)?.floor)
         cluster.store("a", on: [1, 2])
         try resetPartitionStates(on: owner)
-        owner.change { $0.withReplica { $0.markDataLost(Partition(of: Key("a")), &$1) } }
+        owner.change { $0.withReplica { $0.markDataLost(Partition(of: GrepvineKey("a")), &$1) } }
         #expect(interval(of: "a", on: owner) == nil)
         _ = cluster.exchange()
         #expect(cluster.value(of: "a", at: 0) == "v")
@@ -99,7 +99,7 @@ struct JournalActivationTests {
     @Test("a purge that a recovering replica has missed raises the floor, even if it is empty")
     func missedPurge() throws {
         let reader = JournalReader()
-        let (owner, partition) = (reader.owner, Partition(of: Key("a")))
+        let (owner, partition) = (reader.owner, Partition(of: GrepvineKey("a")))
         reader.subscribe()
         reader.advance(.milliseconds(100))
         try resetPartitionStates(on: owner)
@@ -117,7 +117,7 @@ struct JournalActivationTests {
     @Test("the coverage of a partition ends when the node gives it up")
     func givenUp() throws {
         let reader = JournalReader()
-        let partition = Partition(of: Key("a"))
+        let partition = Partition(of: GrepvineKey("a"))
         let floor = try #require(reader.subscribe()?.coverage?[partition]?.floor)
         reader.write("a")
         reader.advance(.milliseconds(100))

@@ -61,7 +61,7 @@ final class JournalReader {
     }
 
     /// - Parameter enteredAt: The reader's first offset, if it began after all writes.
-    func inspect(_ keys: [Key], from position: JournalPosition?, enteredAt: UInt64? = nil)
+    func inspect(_ keys: [GrepvineKey], from position: JournalPosition?, enteredAt: UInt64? = nil)
         -> [JournalInspectReply.Item]
     {
         var message = JournalInspectMessage(position: position, keys: keys)
@@ -74,11 +74,13 @@ final class JournalReader {
 
     /// Stores a value, or a tombstone for nil, on the first node only.
     @discardableResult
-    func write(_ key: Key, _ value: String? = "v", expiry: WallTime? = nil) -> Version {
+    func write(_ key: GrepvineKey, _ value: String? = "v", expiry: GrepvineTime? = nil)
+        -> GrepvineVersion
+    {
         writes += 1
         let clock = HybridTimestamp(rawValue: HybridTimestamp(owner.now.wall).rawValue + writes)
         let record = Record(
-            key: key, version: Version(clock: clock, origin: 8),
+            key: key, version: GrepvineVersion(clock: clock, origin: 8),
             kind: value == nil ? .tombstone : .value, expiry: expiry,
             value: Array((value ?? "").utf8))
         _ = owner.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
@@ -125,7 +127,7 @@ final class JournalReader {
 extension JournalBatchMessage.Entry.Content {
     /// The kind and the key, such as `set a`.
     var summary: String {
-        func text(_ key: Key) -> String { String(decoding: key.bytes, as: UTF8.self) }
+        func text(_ key: GrepvineKey) -> String { String(decoding: key.bytes, as: UTF8.self) }
         return switch self {
         case .change(let key, let state): "\(state.kind) \(text(key))"
         case .hit(let hit): "hit \(text(hit.key))"

@@ -39,7 +39,7 @@ struct JournalSubscriptionTests {
         reader.subscribe(ChangeFilter(prefix: Array("a/".utf8)), as: 1)
         reader.subscribe(ChangeFilter(scope: .matching("a*1", "a*", "b?")), as: 2)
         reader.subscribe(ChangeFilter(prefix: Array("b".utf8), includesExpiries: true), as: 3)
-        for key: Key in ["a/1", "a", "@db1/a/2", "b12"] { reader.write(key) }
+        for key: GrepvineKey in ["a/1", "a", "@db1/a/2", "b12"] { reader.write(key) }
         reader.write("b1", expiry: reader.owner.now.wall + .milliseconds(10))
         reader.advance(.milliseconds(1500))
         #expect(reader.read(1).map(\.summary) == ["set a/1"])
@@ -53,11 +53,12 @@ struct JournalSubscriptionTests {
     func model(seed: UInt64) throws {
         var generator = SeededGenerator(seed: seed)
         let reader = JournalReader()
-        var (id, model, seen): (UInt64, [Key: Version], [Key: Version]) = (1, [:], [:])
+        var (id, model, seen):
+            (UInt64, [GrepvineKey: GrepvineVersion], [GrepvineKey: GrepvineVersion]) = (1, [:], [:])
         let filter = ChangeFilter(prefix: Array("1".utf8))
         reader.subscribe(filter, maxEntries: 3)
         for _ in 0..<1000 {
-            let key = Key("\(generator.next() % 30)")
+            let key = GrepvineKey("\(generator.next() % 30)")
             switch generator.next() % 20 {
             case 0:
                 let position = try #require(reader.batches[id]?.last).reached
@@ -85,7 +86,7 @@ struct JournalSubscriptionTests {
     func burst(filter: ChangeFilter) {
         let reader = JournalReader()
         reader.subscribe(filter)
-        for number in 0..<4200 { reader.write(Key("\(number)")) }
+        for number in 0..<4200 { reader.write(GrepvineKey("\(number)")) }
         reader.advance(.milliseconds(10))
         let kind = filter.grep == nil ? "set" : "hit"
         #expect(reader.read().map(\.summary) == (0..<4200).map { "\(kind) \($0)" })
@@ -96,7 +97,7 @@ struct JournalSubscriptionTests {
     func trimmed(filter: ChangeFilter) throws {
         let reader = JournalReader { $0.limits.maxJournalMemory = 4096 }
         let start = try #require(reader.subscribe(filter)).reached
-        for number in 0..<200 { reader.write(Key("\(number)")) }
+        for number in 0..<200 { reader.write(GrepvineKey("\(number)")) }
         let count = reader.read().count
         let batch = try #require(reader.batches[1]?[1])
         #expect(batch.followsHole && batch.oldest > 0 && count == 200 - batch.oldest)
@@ -144,7 +145,7 @@ struct JournalSubscriptionTests {
     func pacing() {
         let reader = JournalReader()
         reader.subscribe(maxEntries: 600)
-        for number in 0..<601 { reader.write(Key("\(number)")) }
+        for number in 0..<601 { reader.write(GrepvineKey("\(number)")) }
         reader.grant()
         reader.advance(.zero)
         reader.advance(.milliseconds(3))
@@ -162,7 +163,7 @@ struct JournalSubscriptionTests {
         reader.write("a")
         let latest = reader.write("a")
         reader.cluster.install(reader.cluster.topology(ownedBy: [1, 2]))
-        _ = reader.owner.node.replica.drop(Partition(of: Key("a")))
+        _ = reader.owner.node.replica.drop(Partition(of: GrepvineKey("a")))
         reader.subscribe(Self.filters[1], from: .position(start), as: 2)
         #expect(reader.read(1) == [.change("a", ChangedState(version: latest, kind: .set))])
         #expect(reader.read(2) == [.unsearched("a", latest)])

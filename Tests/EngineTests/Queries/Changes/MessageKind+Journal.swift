@@ -7,11 +7,11 @@ import GrepvineDistCore
 /// The messages between the coordinator of a change feed and an owner.
 extension MessageKind {
     private static let position = JournalPosition(journal: 7, offset: 1 << 40)
-    private static let time = WallTime(milliseconds: 99)
+    private static let time = GrepvineTime(milliseconds: 99)
     private static let instant = Instant(nanoseconds: 98)
     private static let partitions = PartitionSet([Partition(number: 3)])
     private static let state = ChangedState(
-        version: Version(clock: HybridTimestamp(time), origin: 5), kind: .expire,
+        version: GrepvineVersion(clock: HybridTimestamp(time), origin: 5), kind: .expire,
         contentType: .json, expiry: time)
 
     private static let batch = {

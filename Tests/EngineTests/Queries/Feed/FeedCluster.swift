@@ -15,7 +15,7 @@ final class FeedCluster {
         let node: Int
         let session: UInt64
         var batches: [ChangeBatch] = []
-        var failure: Failure?
+        var failure: GrepvineFailure?
         /// Whether each batch is followed by a request for the next.
         var isPolling = true
 
@@ -95,8 +95,9 @@ final class FeedCluster {
 
     /// Writes a key at QUORUM, and delivers the frames. No time passes.
     func set(_ key: String, _ value: String, ttl: Duration? = nil, at node: Int = 0) {
-        let expiration = ttl.map(Expiration.after) ?? .never
-        request(.set(Key(key), value: Array(value.utf8), .text, expiration, .quorum), at: node)
+        let expiration = ttl.map(GrepvineExpiration.after) ?? .never
+        request(
+            .set(GrepvineKey(key), value: Array(value.utf8), .text, expiration, .quorum), at: node)
     }
 
     func request(_ request: Request, at node: Int = 0) {
@@ -107,15 +108,16 @@ final class FeedCluster {
     }
 
     /// Merges a record into some replicas only, as a hint or a repair does.
-    func store(_ key: String, _ value: String, _ version: Version, on indexes: [Int]) {
-        let record = Record(key: Key(key), version: version, value: Array(value.utf8)).encoded()
+    func store(_ key: String, _ value: String, _ version: GrepvineVersion, on indexes: [Int]) {
+        let record = Record(key: GrepvineKey(key), version: version, value: Array(value.utf8))
+            .encoded()
         for index in indexes {
             _ = nodes[index].node.withReplica { $0.merge(record, expected: nil, &$1) }
         }
     }
 
     /// A version of the current time.
-    var nextVersion: Version { nodes[0].node.context.clock.next(at: nodes[0].now.wall) }
+    var nextVersion: GrepvineVersion { nodes[0].node.context.clock.next(at: nodes[0].now.wall) }
 
     func disconnect(_ index: Int) {
         cluster.isolated.insert(index)

@@ -215,7 +215,9 @@ struct FeedFaultTests {
         feed.run()
         feed.store("a", "1", older, on: [0, 1])
         feed.run()
-        feed.nodes[2].node.withReplica { replica, _ in _ = replica.drop(Partition(of: Key("a"))) }
+        feed.nodes[2].node.withReplica { replica, _ in
+            _ = replica.drop(Partition(of: GrepvineKey("a")))
+        }
         feed.restart(2)
         reader.isPolling = true
         feed.poll(reader)
@@ -287,9 +289,9 @@ struct FeedFaultTests {
         let feed = FeedCluster()
         let stream = try #require(feed.stream(of: feed.open { $0.includesValues = true }))
         let state = ChangedState(version: feed.nextVersion, kind: .set)
-        let candidate = FeedCandidate(Key("a"), state, from: feed.nodes[1].node.id)
+        let candidate = FeedCandidate(GrepvineKey("a"), state, from: feed.nodes[1].node.id)
         stream.reads.pending[1] = candidate
-        stream.finishRead(1, .absent, &feed.nodes[0].node.context)
+        stream.finishRead(1, .absent, feed.nodes[0].node.context)
         #expect(candidate.stage == .ready && candidate.state == state)
     }
 

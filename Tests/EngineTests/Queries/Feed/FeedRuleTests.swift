@@ -3,12 +3,15 @@ import Testing
 
 @testable import GrepvineQueries
 
-private func time(_ seconds: Int) -> WallTime { WallTime(milliseconds: Int64(seconds) * 1000) }
+private func time(_ seconds: Int) -> GrepvineTime {
+    GrepvineTime(milliseconds: Int64(seconds) * 1000)
+}
 
 private func instant(_ seconds: Int) -> Instant { .start + .seconds(seconds) }
 
 private func state(_ seconds: Int, _ kind: GrepvineChange.Kind = .set) -> ChangedState {
-    ChangedState(version: Version(clock: HybridTimestamp(time(seconds)), origin: 2), kind: kind)
+    ChangedState(
+        version: GrepvineVersion(clock: HybridTimestamp(time(seconds)), origin: 2), kind: kind)
 }
 
 @Suite("The cursor and the table of a stream of changes")
@@ -37,16 +40,16 @@ struct FeedCursorTests {
     func ancientAge() throws {
         var query = GrepQuery("a")
         query.filter.notBefore = time(-5)
-        let (cluster, position) = (NodeID(high: 9, low: 9), GrepPosition(key: Key("k")))
+        let (cluster, position) = (NodeID(high: 9, low: 9), GrepPosition(key: GrepvineKey("k")))
         let text = GrepCursor.text(at: position, of: query, cluster: cluster)
         let cursor = try GrepCursor(text, for: query, cluster: cluster)
-        #expect(cursor == GrepCursor(position, notBefore: WallTime(milliseconds: 0)))
+        #expect(cursor == GrepCursor(position, notBefore: GrepvineTime(milliseconds: 0)))
     }
 
     @Test("the table is not complete for the versions that it has forgotten (rule F2)")
     func generations() {
         var table = DeliveredStates(floor: HybridTimestamp(time(10)), generationSize: 2)
-        let keys = (0..<4).map { DeliveredStates.Fingerprint(Key("k\($0)")) }
+        let keys = (0..<4).map { DeliveredStates.Fingerprint(GrepvineKey("k\($0)")) }
         let ranks = (0..<4).map { StateRank(state(20 + $0), countsExpiry: true) }
         #expect(!table.isComplete(for: state(10).version))
         for index in 0..<3 { table.insert(ranks[index], of: keys[index]) }

@@ -24,7 +24,7 @@ struct FeedStreamTests {
             feed.run(for: .milliseconds(pause))
         }
         let inspections = feed.nodes[0].metrics.feed.inspections
-        feed.request(.delete(Key("p/a"), .quorum))
+        feed.request(.delete(GrepvineKey("p/a"), .quorum))
         feed.run()
         feed.request(.flush)
         feed.run()
@@ -144,7 +144,7 @@ struct FeedStreamTests {
     func forgedCursor(extreme: Int64) throws {
         let feed = FeedCluster()
         let cluster = try #require(feed.nodes[0].topology).clusterID
-        let (time, bits) = (WallTime(milliseconds: extreme), UInt64(bitPattern: extreme))
+        let (time, bits) = (GrepvineTime(milliseconds: extreme), UInt64(bitPattern: extreme))
         let healthy = feed.open()
         var cursor = try FeedCursor(healthy.cursor, cluster: cluster)
         cursor.readAt = time

@@ -79,11 +79,11 @@ struct FeedWitnessTests {
         cluster.run(for: .milliseconds(200))
         cluster.store("a", on: [0])
         let storedAt = test.now.instant
-        test.change { $0.antiEntropy.compareNow(&$0.context) }
+        test.change { $0.antiEntropy.compareNow($0.context) }
         cluster.run(for: .milliseconds(300))
         cluster.install(cluster.topology(ownedBy: [0, 2]))
         cluster.run(for: .milliseconds(1200))
-        let index = Int(Partition(of: Key("a")).number)
+        let index = Int(Partition(of: GrepvineKey("a")).number)
         let verifiedAt: Instant? = test.node.antiEntropy.peerStates[peer]?.verifiedAt[index]
         #expect((verifiedAt ?? Instant.start) <= storedAt)
     }

@@ -141,7 +141,7 @@ struct DeleteCell: Sendable, CustomTestStringConvertible {
 
     private func record(_ held: RecordState, timestamp: Int64, _ value: [UInt8]) -> Record? {
         let clock = HybridTimestamp(TestNode.start + .seconds(timestamp))
-        let version = Version(clock: clock, origin: 5)
+        let version = GrepvineVersion(clock: clock, origin: 5)
         return switch held {
         case .value: Record(key: "k", version: version, value: value)
         case .tombstone: .tombstone("k", version)

@@ -28,7 +28,7 @@ private final class Owner {
     var digest: PartitionDigest { test.node.store.digest(of: partition) }
 
     var record: Record? {
-        let key = Key("k")
+        let key = GrepvineKey("k")
         return key.bytes.withUnsafeBytes { bytes in
             let hash = test.node.store.hash(of: bytes, partition: partition)
             return test.node.store.find(bytes, hash)?.record

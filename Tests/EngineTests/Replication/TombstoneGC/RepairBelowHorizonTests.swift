@@ -9,7 +9,7 @@ import Testing
 
 @Suite("Read repair below the purge horizon")
 struct RepairBelowHorizonTests {
-    private let key = Key("k")
+    private let key = GrepvineKey("k")
 
     /// Only the second node has the new value, which is below every horizon. The third is down.
     private func divergedCluster() -> ThreeNodeCluster {
@@ -19,7 +19,7 @@ struct RepairBelowHorizonTests {
         let version = cluster.nodes[1].node.withReplica { replica, context in
             let version = context.clock.next(at: context.now.wall)
             let record = Record(key: key, version: version, value: Array("new".utf8))
-            _ = replica.merge(record.encoded(), expected: nil, &context)
+            _ = replica.merge(record.encoded(), expected: nil, context)
             return version
         }
         for test in cluster.nodes {
@@ -45,7 +45,7 @@ struct RepairBelowHorizonTests {
             let prepare = PaxosPrepareMessage(context.clock.nextBallot(at: context.now.wall))
             return key.bytes.withUnsafeBytes { bytes in
                 let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
-                return replica.promise(prepare, on: bytes, hash, &context)
+                return replica.promise(prepare, on: bytes, hash, context)
             }
         }
         #expect(promised != nil)

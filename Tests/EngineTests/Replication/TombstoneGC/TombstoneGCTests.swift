@@ -93,7 +93,7 @@ struct TombstoneGCTests {
     @Test("a retry below a purged tombstone fails with an indefinite conflict (T2, W4)")
     func lateWrite() throws {
         let client = TestRedisClient(test)
-        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 77)
+        let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 77)
         #expect(try client.value("SET k v") == .simple("OK"))
         #expect(try client.value("DEL k") == .integer(1))
         test.advance(.seconds(320))
@@ -128,7 +128,7 @@ struct LostPurgeResultTests {
         _ = cluster.call([["DEL", "k"]])
         cluster.run(for: .seconds(2))
         let (partition, limit) = (
-            Partition(of: Key("k")), HybridTimestamp(cluster.nodes[1].now.wall)
+            Partition(of: GrepvineKey("k")), HybridTimestamp(cluster.nodes[1].now.wall)
         )
         let (proposal, coordinator) = (HorizonProposeMessage(partition, limit), cluster.nodes[1])
         for test in [cluster.nodes[0], cluster.nodes[2]] {
@@ -152,7 +152,7 @@ struct LostPurgeResultTests {
         for command in [["SET", "{k}kept", "v"], ["SET", "k", "v"], ["DEL", "k"]] {
             _ = cluster.call([command])
         }
-        let (partition, owner) = (Partition(of: Key("k")), cluster.nodes[0])
+        let (partition, owner) = (Partition(of: GrepvineKey("k")), cluster.nodes[0])
         var limits: [HybridTimestamp] = []
         for round: UInt64 in 1...2 {
             cluster.run(for: .seconds(1))

@@ -45,7 +45,7 @@ struct BackgroundSpanTests {
 
     @Test("the copies of partitions are traced within the rate limit")
     func recovery() {
-        test.nodes[0].change { $0.recovery.start(&$0.context, &$0.replica) }
+        test.nodes[0].change { $0.recovery.start($0.context, $0.replica) }
         _ = test.cluster.exchange()
         let spans = test.takeSpans()
         #expect(spans.named("recovery").count == TraceSampler.backgroundRate)

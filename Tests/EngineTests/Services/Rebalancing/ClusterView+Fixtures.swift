@@ -7,7 +7,9 @@ extension ClusterView {
     static func id(_ number: Int) -> NodeID { NodeID(high: UInt64(number), low: 1) }
 
     static func member(_ number: Int) -> Member {
-        Member(id: id(number), name: "n\(number)", address: Address(host: "h\(number)", port: 1))
+        Member(
+            id: id(number), name: "n\(number)",
+            address: GrepvineAddress(host: "h\(number)", port: 1))
     }
 
     /// A view of a new cluster with the members n1, n2 and so on, which are all running.

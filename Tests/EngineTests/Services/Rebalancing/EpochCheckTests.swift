@@ -23,10 +23,10 @@ struct EpochCheckTests {
     }
 
     /// The body of a request about `key`, and the body of the reply that rejects it.
-    private static func messages(_ kind: PeerMessageKind, _ key: Key)
+    private static func messages(_ kind: PeerMessageKind, _ key: GrepvineKey)
         -> (request: [UInt8], rejection: [UInt8])
     {
-        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 4)
+        let version = GrepvineVersion(clock: HybridTimestamp(TestNode.start), origin: 4)
         let record = Record(key: key, version: version, value: [65]).encoded()
         let id: [UInt8] = [9, 0, 0, 0, 0, 0, 0, 0]
         let notOwner = WriteReplyMessage(.notOwner(epoch: 7)).encoded()
@@ -73,7 +73,7 @@ struct EpochCheckTests {
         ])
     func check(kind: UInt8, request: (key: String, epoch: Int, isServed: Bool)) throws {
         let kind = try #require(PeerMessageKind(rawValue: kind))
-        let (body, rejection) = Self.messages(kind, Key(request.key))
+        let (body, rejection) = Self.messages(kind, GrepvineKey(request.key))
         let replies = replies(to: body, kind, epoch: UInt64(request.epoch))
         #expect(!replies.isEmpty && replies.contains(rejection) != request.isServed)
         let isStored = cluster.value(of: request.key, at: 1) != nil

@@ -8,7 +8,8 @@ import Testing
 struct RemovalTests {
     private static let partition = Partition(number: 0)
 
-    private static func refusal(of change: TopologyChange, in view: ClusterView) -> Failure? {
+    private static func refusal(of change: TopologyChange, in view: ClusterView) -> GrepvineFailure?
+    {
         do { _ = try view.topology(after: change) } catch { return error }
         return nil
     }

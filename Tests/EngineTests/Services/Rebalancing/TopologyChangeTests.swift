@@ -8,7 +8,8 @@ import Testing
 @Suite("Validation of topology changes")
 struct TopologyChangeTests {
     private func expectRefusal(
-        _ change: TopologyChange, in view: ClusterView, _ code: Failure.Code, _ reason: String,
+        _ change: TopologyChange, in view: ClusterView, _ code: GrepvineFailure.Code,
+        _ reason: String,
         at location: SourceLocation = #_sourceLocation
     ) {
         do {

@@ -31,7 +31,7 @@ struct TopologyRegisterTests {
     private func propose(at index: Int) {
         var draft = TopologyDraft(base)
         draft.settings.values["proposer"] = "\(index)"
-        cluster.nodes[index].change { $0.register.propose(draft.build(), &$0.context) }
+        cluster.nodes[index].change { $0.register.propose(draft.build(), $0.context) }
     }
 
     private func run(seconds: Int) {
@@ -121,7 +121,7 @@ struct TopologyRegisterTests {
     @Test("a node that lost its votes does not vote until it has read the register (M4)")
     func lostVotes() throws {
         try acceptWithoutLearning()
-        cluster.nodes[1].change { $0.register.forgetVotes(&$0.context) }
+        cluster.nodes[1].change { $0.register.forgetVotes($0.context) }
         for _ in 0..<2 {
             propose(at: 2)
             run(seconds: 4)
@@ -137,7 +137,7 @@ struct TopologyRegisterTests {
 
     @Test("a council that has lost all votes can decide again once all members have replied")
     func allVotesLost() {
-        for test in cluster.nodes { test.change { $0.register.forgetVotes(&$0.context) } }
+        for test in cluster.nodes { test.change { $0.register.forgetVotes($0.context) } }
         run(seconds: 4)
         #expect(votes(at: 0) == nil, "a round of the previous boot may still be running")
         run(seconds: 3)
