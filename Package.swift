@@ -90,7 +90,6 @@ let package = Package(
         .library(name: "GrepvineScripting", targets: ["GrepvineScripting"]),
         .library(name: "GrepvineTesting", targets: ["GrepvineTesting"]),
         .executable(name: "grepvine", targets: ["grepvine"]),
-        .executable(name: "grepvine-sim", targets: ["grepvine-sim"]),
     ],
     targets: [
         // Pure: values in, values out.
@@ -149,7 +148,6 @@ let package = Package(
             "Server", nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"],
             with: uncheckedAccess),
         library("Testing", nodeModules + ["GrepvineClient", "GrepvineServer"]),
-        library("Simulation", nodeModules),
         // The commit that `grepvine version` prints (docs/internals/build-and-tests.md).
         .target(
             name: "GrepvineCommit", path: "Sources/Commit",
@@ -164,9 +162,6 @@ let package = Package(
                     "GrepvineTools", "CLinux", "CCurl", "CWebConsole", "CZlib",
                 ],
             path: "Sources/grepvine", swiftSettings: common),
-        .executableTarget(
-            name: "grepvine-sim", dependencies: nodeModules + ["GrepvineSimulation"],
-            path: "Sources/grepvine-sim", swiftSettings: common),
         .executableTarget(
             name: "grepvine-bench-library", dependencies: ["GrepvineClient", "GrepvineTesting"],
             path: "bench/library", swiftSettings: common),
@@ -200,6 +195,13 @@ let package = Package(
             name: "CMsgpackLibrary", path: "Sources/CMsgpackLibrary", pkgConfig: msgpackPackage,
             providers: [.brew(["msgpack"])]),
         .target(name: "CMsgpack", dependencies: ["CMsgpackLibrary"], path: "Sources/CMsgpack"),
+        // The simulator, which belongs to the tests.
+        .target(
+            name: "GrepvineSimulation", dependencies: nodeModules, path: "Tests/Simulation",
+            swiftSettings: common),
+        .executableTarget(
+            name: "grepvine-sim", dependencies: nodeModules + ["GrepvineSimulation"],
+            path: "Tests/grepvine-sim", swiftSettings: common),
         // Tests mirror Sources.
         tests(
             "DistCore", ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments"],
