@@ -79,10 +79,9 @@ package struct PromiseResolver {
         for key in replica.store.commitRecords.sorted()
         where context.isOwner(of: Partition(of: key)) {
             swept[key] = replica.store.find(key)?.version
-            // Commit records of 0.1.0 expire, and their parts do not name their transaction.
             guard swept[key] == earlier[key],
                 let stored = replica.loadRecord(key, Partition(of: key), context),
-                stored.expiry == nil, let id = CommitRecord.ID(ofEncoded: stored.value)
+                let id = CommitRecord.ID(ofEncoded: stored.value)
             else { continue }
             resolve(id, context)
             if key != id.key { recoveries[id]?.parts.append(key) }

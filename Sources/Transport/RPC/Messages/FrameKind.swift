@@ -1,6 +1,6 @@
-/// The message type of an RPC frame. Kinds 32 to 95 are for traffic between nodes, although clients
-/// also use the replica read and write kinds. The framing layer passes any raw value through
-/// unchanged.
+/// The message type of an RPC frame. Kinds from 32 on are for traffic between nodes, although
+/// clients also use the replica read and write kinds. The framing layer passes any raw value
+/// through unchanged.
 package struct FrameKind: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt8
 

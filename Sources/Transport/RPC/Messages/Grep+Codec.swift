@@ -123,9 +123,6 @@ extension MsgpackWriter {
 }
 
 extension GrepQuery {
-    /// The number of fields in the queries that 0.1.0 stored with its jobs.
-    fileprivate static let minFieldCount = 25
-
     fileprivate var switchBits: UInt64 {
         var bits = UInt64(target.rawValue) << 6
         for (bit, path) in Self.switches where self[keyPath: path] { bits |= 1 << bit }
@@ -139,11 +136,9 @@ extension MsgpackReader {
     ) throws(MsgpackError) -> GrepQuery {
         let fields = GrepQuery.encodedFields
         let count = try readArrayCount(upTo: skipsUnknownFields ? fields.count : Int.max)
-        guard (GrepQuery.minFieldCount...fields.count).contains(count) else {
-            throw .invalid("an array of \(fields.count) elements")
-        }
+        guard count == fields.count else { throw .invalid("an array of \(fields.count) elements") }
         var query = GrepQuery("")
-        for field in fields.prefix(count) { try read(field, into: &query) }
+        for field in fields { try read(field, into: &query) }
         guard query.filter.sizeProblem == nil
         else { throw .invalid("a document filter within the count and length limits") }
         return query

@@ -176,13 +176,10 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     private mutating func readJobCounts() throws(MsgpackError) -> JobCounts {
-        // The jobs in a data directory of 0.1.0 lack the last count.
-        let length = try readArrayCount()
-        guard length == 5 || length == 6 else { throw .invalid("an array of 6 elements") }
+        try enterArray(exactly: 6)
         return JobCounts(
             applied: try readCount(), skipped: try readCount(), rejected: try readCount(),
-            lines: try readCount(), unreadable: try readCount(),
-            untested: length == 6 ? try readCount() : 0)
+            lines: try readCount(), unreadable: try readCount(), untested: try readCount())
     }
 
     fileprivate mutating func readJobErrors() throws(MsgpackError) -> [JobError] {
