@@ -20,6 +20,8 @@ package struct SimulationReport: Sendable {
     package let seed: UInt64
     /// Descriptions of the violated invariants; empty if the run passed.
     package let violations: [String]
+    /// The first assertion that failed. It is among the `violations` unless a bug was planted.
+    package let brokenInvariant: BrokenInvariant?
     /// Hash of the run's events. It is equal for all runs of a seed if the simulation is
     /// deterministic.
     package let traceHash: UInt64
@@ -51,8 +53,16 @@ package enum Simulation {
         seed: UInt64, options: SimulationOptions = SimulationOptions()
     ) -> SimulationReport {
         let plan = SimulationPlan(seed: seed)
-        let simulator = Simulator(plan, options: options)
+        let simulator = Simulator(plan, options: options) { _ in }
         simulator.runAll()
+        var violations = simulator.checker.violations + simulator.violations
+        let broken = simulator.invariants.first
+        if simulator.invariants.hasEndedRun, let broken {
+            // What the checks say about a cluster that has stopped is only a consequence.
+            violations =
+                simulator.checker.violations
+                + simulator.violations.prefix { $0 != broken.description } + [broken.description]
+        }
         var faults: [String: Int] = [:]
         for (fault, count) in simulator.faultCounts { faults[fault.rawValue] = count }
         faults["blackout"] = simulator.blackouts
@@ -65,7 +75,7 @@ package enum Simulation {
         faults["evicted value"] = evictions.reduce(0) { $0 + Int($1.total) }
         faults["spilled value"] = evictions.reduce(0) { $0 + Int($1.spilled) }
         return SimulationReport(
-            seed: seed, violations: simulator.checker.violations + simulator.violations,
+            seed: seed, violations: violations, brokenInvariant: broken,
             traceHash: simulator.trace.hash, nodes: simulator.plan.nodes,
             calls: simulator.checker.completed, succeeded: simulator.checker.succeeded,
             greps: simulator.greps, checkedGreps: simulator.checkedGreps,
@@ -82,6 +92,13 @@ extension Simulator {
     /// Runs all phases: cluster formation, workload under faults, healing, quiescence and final
     /// checks.
     func runAll() {
+        invariants.observing {
+            runWorkload()
+            if !invariants.hasEndedRun { runFinalChecks() }
+        }
+    }
+
+    private func runWorkload() {
         countKindOfRun()
         for machine in machinesInService { start(machine.index) }
         if plan.formsUnderFaults { beginFaults() }
@@ -114,6 +131,9 @@ extension Simulator {
         checkFullRecoveries()
         deleteBallast()
         wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
+    }
+
+    private func runFinalChecks() {
         nearCaches.check(around: runFinalReads)
         checkChunks()
         followers.check(around: checkRedisHistory)
@@ -155,7 +175,7 @@ extension Simulator {
     /// Runs until the condition is true. A timeout is reported as a liveness violation.
     func wait(until goal: String, atMost seconds: Int64, _ condition: (Simulator) -> Bool) {
         let end = now + seconds * Self.second
-        while !condition(self) {
+        while !condition(self), !invariants.hasEndedRun {
             guard now < end else {
                 return violations.append(
                     "timed out after \(seconds) s waiting for \(goal): \(quiescenceBlocker() ?? "")"

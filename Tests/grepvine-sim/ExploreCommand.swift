@@ -96,6 +96,9 @@ struct ExploreCommand {
 
     private func show(_ report: ExplorationReport, as title: String) {
         print("# \(title): \(report.violation?.description ?? "passed")")
+        if explorer.plantedBug != nil, let broken = report.brokenInvariant {
+            print("# \(broken.summary)")
+        }
         print(report.transcript.joined(separator: "\n") + "\n")
         fflush(nil)
     }

@@ -64,6 +64,9 @@ struct SimulationRunner {
         faults.merge(report.faults, uniquingKeysWith: +)
         coverage.merge(report.coverage, uniquingKeysWith: +)
         if !report.violations.isEmpty { reportFailure(report) }
+        if arguments.plantedBug != nil, let broken = report.brokenInvariant {
+            print(broken.summary)
+        }
         if report.violations.isEmpty, arguments.isVerbose { printToStandardError(report.trace) }
         if runs % 50 == 0 {
             printToStandardError(["\(runs) seeds, \(Self.decimal(seconds)) s"])

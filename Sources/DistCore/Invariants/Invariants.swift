@@ -42,14 +42,21 @@ package enum Invariants {
     private static let observer = TaskLocal<Observer?>(wrappedValue: nil)
 
     // Sendable: `observing` is synchronous, so only its own thread calls the closure.
-    private struct Observer: @unchecked Sendable { let record: (String) -> Void }
+    private struct Observer: @unchecked Sendable {
+        let run: String?
+        let record: (String) -> Void
+    }
 
     /// Runs `body`, and passes its broken invariants to `record` instead of stopping the process.
     /// The simulator can then name the seed, and test its checkers against a planted bug.
+    ///
+    /// - Parameter run: A name such as "seed 17". It opens each message, also that of an
+    ///   `invariantFailure`, which stops the process all the same.
     package static func observing<Result>(
-        _ record: @escaping (String) -> Void, during body: () throws -> Result
+        _ record: @escaping (String) -> Void, in run: String? = nil,
+        during body: () throws -> Result
     ) rethrows -> Result {
-        try observer.withValue(Observer(record: record), operation: body)
+        try observer.withValue(Observer(run: run, record: record), operation: body)
     }
 
     @inline(never)
@@ -61,6 +68,7 @@ package enum Invariants {
     }
 
     fileprivate static func describe(_ claim: String, rule: StaticString?) -> String {
-        (rule.map { "rule \($0) is broken: " } ?? "an invariant is broken: ") + claim
+        let run = observer.get()?.run.map { "\($0): " } ?? ""
+        return run + (rule.map { "rule \($0) is broken: " } ?? "an invariant is broken: ") + claim
     }
 }

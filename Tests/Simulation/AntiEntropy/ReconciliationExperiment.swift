@@ -28,7 +28,7 @@ package final class ReconciliationExperiment {
 
     /// Creates two replicas that hold the same `entries` records.
     package init(entries: Int, seed: UInt64) {
-        simulator = Simulator(.scripted(nodes: 2), options: SimulationOptions())
+        simulator = Simulator(.scripted(nodes: 2), options: SimulationOptions()) { fatalError($0) }
         random = SeededGenerator(seed: seed)
         for machine in simulator.machines { simulator.start(machine.index) }
         advance(.seconds(3))

@@ -9,6 +9,7 @@ package struct Violation: Sendable, CustomStringConvertible {
         case failure = "an operation failed without a fault"
         case delay = "operations were slow without a fault"
         case rewrite = "a version changed without a write"
+        case invariant = "an assertion failed"
     }
 
     package let kind: Kind
@@ -22,6 +23,8 @@ package struct ExplorationReport: Sendable {
     /// The steps that were taken.
     package let schedule: Schedule
     package let violation: Violation?
+    /// The first assertion that failed. It is the `violation` unless a bug was planted.
+    package let brokenInvariant: BrokenInvariant?
     package let reached: Set<SpecialCase>
     /// The schedule's lines, with the replies and versions as comments. Empty unless requested.
     package let transcript: [String]
@@ -45,15 +48,27 @@ package struct Explorer: Sendable {
 
     package func run(seed: UInt64) -> ExplorationReport {
         var scheduler = RandomScheduler(seed: seed, kinds: kinds)
-        let run = ScheduleRun(scheduler.settings, plantedBug: plantedBug, keepsTranscript: false)
-        while let step = scheduler.next(in: run) { run.take(step) }
-        return run.finish()
+        return run("seed \(seed)", scheduler.settings, keepsTranscript: false) {
+            scheduler.next(in: $0)
+        }
     }
 
     package func replay(_ schedule: Schedule, keepsTranscript: Bool = false) -> ExplorationReport {
-        let run = ScheduleRun(schedule, plantedBug: plantedBug, keepsTranscript: keepsTranscript)
-        for step in schedule.steps { run.take(step) }
-        return run.finish()
+        var steps = schedule.steps.makeIterator()
+        return run("replay", schedule, keepsTranscript: keepsTranscript) { _ in steps.next() }
+    }
+
+    private func run(
+        _ name: String, _ settings: Schedule, keepsTranscript: Bool,
+        nextStep: (ScheduleRun) -> Schedule.Step?
+    ) -> ExplorationReport {
+        let invariants = InvariantMonitor(run: name, hasPlantedBug: plantedBug != nil)
+        return invariants.observing {
+            let run = ScheduleRun(
+                settings, plantedBug: plantedBug, invariants, keepsTranscript: keepsTranscript)
+            while !invariants.hasEndedRun, let step = nextStep(run) { run.take(step) }
+            return run.finish()
+        }
     }
 
     /// Removes steps and options from a failed run for as long as it breaks the same guarantee.

@@ -15,6 +15,7 @@ final class ScheduleRun {
     }
 
     let cluster: SmallCluster
+    private let invariants: InvariantMonitor
     /// The settings of the run, and the steps that it has taken.
     private var schedule: Schedule
     private var open: [OpenCall] = []
@@ -36,11 +37,16 @@ final class ScheduleRun {
     var openCalls: Int { open.count { !$0.call.operation.kind.isWait } }
 
     /// Starts a cluster with the settings of a schedule, whose steps are left to the caller.
-    init(_ settings: Schedule, plantedBug: NodeConfiguration.PlantedBug?, keepsTranscript: Bool) {
+    init(
+        _ settings: Schedule, plantedBug: NodeConfiguration.PlantedBug?,
+        _ invariants: InvariantMonitor, keepsTranscript: Bool
+    ) {
+        self.invariants = invariants
         schedule = settings
         schedule.steps = []
         cluster = SmallCluster(settings, plantedBug: plantedBug)
         transcript = keepsTranscript ? settings.settings : nil
+        invariants.hasVerdict = { [unowned self] in violation != nil }
         awaitQuiet()
     }
 
@@ -175,8 +181,19 @@ final class ScheduleRun {
 
     // MARK: The calm phase
 
-    /// Ends the faults, and checks the cluster's safety and progress.
     func finish() -> ExplorationReport {
+        if !invariants.hasEndedRun { runCalmPhase() }
+        if invariants.hasEndedRun, let broken = invariants.first {
+            violation = Violation(kind: .invariant, detail: broken.description)
+        }
+        cluster.recordMetrics()
+        return ExplorationReport(
+            schedule: schedule, violation: violation, brokenInvariant: invariants.first,
+            reached: cluster.reached, transcript: transcript ?? [])
+    }
+
+    /// Ends the faults, and checks the cluster's safety and progress.
+    private func runCalmPhase() {
         note("the faults end")
         for node in cluster.processes.indices { _ = perform(.restart(node)) }
         awaitQuiet()
@@ -195,10 +212,6 @@ final class ScheduleRun {
         if violation == nil, schedule.options.contains(.contention) { checkContention() }
         if violation == nil, schedule.options.contains(.idle) { checkIdleCluster() }
         if violation == nil, schedule.options.contains(.outage) { checkOutage() }
-        cluster.recordMetrics()
-        return ExplorationReport(
-            schedule: schedule, violation: violation, reached: cluster.reached,
-            transcript: transcript ?? [])
     }
 
     /// Lets every frame take one millisecond, until a condition holds or the time is up.
@@ -206,7 +219,7 @@ final class ScheduleRun {
     private func run(for milliseconds: Int, until isDone: () -> Bool) -> Bool {
         let end = cluster.now + milliseconds
         while !isDone() {
-            guard cluster.now < end else { return false }
+            guard cluster.now < end, !invariants.hasEndedRun else { return false }
             let due = cluster.pending
             cluster.advance(to: due.isEmpty ? min(end, cluster.nextTimer) : cluster.now + 1)
             for (link, kind, _) in due { _ = cluster.take(kind, on: link, delivers: true) }

@@ -69,6 +69,7 @@ final class Simulator {
     var finalEntries: [GrepvineKey: GrepvineEntry?] = [:]
     /// Violations found outside the history checker.
     var violations: [String] = []
+    let invariants: InvariantMonitor
     let recordsSpans: Bool
     /// The spans that the nodes have finished.
     var spans: [GrepvineFinishedSpan] = []
@@ -76,8 +77,14 @@ final class Simulator {
     /// The wall clock at true time 0, in Unix milliseconds (2023-11-14).
     static let epoch: Int64 = 1_700_000_000_000
 
-    init(_ plan: SimulationPlan, options: SimulationOptions) {
+    /// - Parameter onBrokenInvariant: Receives the failed assertion that ends the run.
+    init(
+        _ plan: SimulationPlan, options: SimulationOptions,
+        onBrokenInvariant: @escaping (String) -> Void
+    ) {
         self.plan = plan
+        invariants = InvariantMonitor(
+            run: "seed \(plan.seed)", hasPlantedBug: options.plantedBug != nil)
         recordsSpans = options.recordsSpans
         var random = SeededGenerator(seed: plan.seed)
         addresses = (0..<plan.machineCount).map {
@@ -111,6 +118,14 @@ final class Simulator {
         }
         self.machines = machines
         self.random = random
+        invariants.hasVerdict = { [unowned self] in
+            !violations.isEmpty || !checker.violations.isEmpty
+        }
+        invariants.onViolation = { [unowned self] message in
+            log { message }
+            violations.append(message)
+            onBrokenInvariant(message)
+        }
     }
 
     var wall: GrepvineTime { GrepvineTime(milliseconds: Self.epoch + now / 1_000_000) }
@@ -146,15 +161,22 @@ final class Simulator {
 
     /// Processes all events up to `end`, in nanoseconds, and advances the clock to that time.
     func run(until end: Int64) {
-        while let next = queue.nextTime, next <= end, let (time, event) = queue.next() {
-            now = max(now, time)
-            steps += 1
-            dispatch(event)
+        invariants.observing {
+            while let next = queue.nextTime, next <= end, let (time, event) = queue.next() {
+                now = max(now, time)
+                steps += 1
+                dispatch(event)
+            }
         }
         now = max(now, end)
     }
 
+    /// Handles an event, or drops it if a broken invariant has ended the run.
     func dispatch(_ event: SimulatedEvent) {
+        if !invariants.hasEndedRun { invariants.observing { handle(event) } }
+    }
+
+    private func handle(_ event: SimulatedEvent) {
         if let index = event.machine {
             guard !machines[index].isPaused else {
                 machines[index].backlog.append(event)
@@ -210,8 +232,10 @@ final class Simulator {
     ) {
         let machine = machines[index]
         guard let process = machine.process, boot == nil || boot == machine.boot else { return }
-        body(process.node, moment(machine))
-        drainEffects(machine)
+        invariants.observing {
+            body(process.node, moment(machine))
+            drainEffects(machine)
+        }
     }
 
     private func receive(_ bytes: [UInt8], from source: Int, at target: Int) {
@@ -506,8 +530,10 @@ extension Simulator {
 
 /// Starts, crashes and resumes simulated processes.
 extension Simulator {
-    func start(_ index: Int) {
-        let machine = machines[index]
+    func start(_ index: Int) { invariants.observing { startProcess(on: machines[index]) } }
+
+    private func startProcess(on machine: SimulatedMachine) {
+        let index = machine.index
         precondition(machine.process == nil, "n\(index) is already running")
         machine.boot += 1
         let moment = moment(machine)
@@ -643,7 +669,7 @@ extension Simulator {
     func writeCheckpoint(of machine: SimulatedMachine, leavesFiles: Bool) {
         guard let process = machine.process, let wal = machine.wal else { return }
         process.node.now = moment(machine)
-        wal.writeCheckpoint(of: process.node, leavesFiles: leavesFiles)
+        invariants.observing { wal.writeCheckpoint(of: process.node, leavesFiles: leavesFiles) }
     }
 
     private func breakConnections(to index: Int) {

@@ -214,7 +214,9 @@ extension Simulator {
     func perform(_ goal: String, _ pipeline: () -> [RedisOperation]) {
         for _ in 0..<20 {
             send(pipeline(), of: finalClient)
-            while !finalClient.pipeline.isEmpty { run(until: now + Self.second / 100) }
+            while !finalClient.pipeline.isEmpty, !invariants.hasEndedRun {
+                run(until: now + Self.second / 100)
+            }
             guard finalClient.hasFailed else { return }
             if let session = finalClient.session { close(session) }
             run(until: now + Self.second)
