@@ -40,10 +40,8 @@ def measure(options, stack, goals):
     expect("old", 0)
     expect("new", (options.documents + 1) // 2)
     compare("one replica is behind", "old|new")
-    counts = {name: reader.metrics()[f"grep_{name}_total"]
-              for name in ("confirmations", "disputed_hits", "superseded_hits")}
-    print("on the coordinator:", counts)
-    goals.at_least("disputed hits, as a replica was behind", counts["disputed_hits"], 1)
+    disputed = reader.metrics()["grep_disputed_hits_total"]
+    goals.at_least("disputed hits, as a replica was behind", disputed, 1)
 
 
 if __name__ == "__main__":

@@ -173,7 +173,6 @@ package struct HTTPSession {
 
     /// Counts a request and returns its ID: the client's if that is safe to log and to echo.
     private mutating func beginRequest(offeredID: String?, _ node: Node) -> String {
-        node.context.metrics.http.requests += 1
         requestCount += 1
         if let offered = offeredID?.utf8, (1...128).contains(offered.count),
             offered.allSatisfy({ (0x21...0x7e).contains($0) && !#""\"#.utf8.contains($0) })

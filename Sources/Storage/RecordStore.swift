@@ -138,8 +138,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             indexBytes: index.bytes, allocatedBytes: allocatedBytes,
             copiedBytes: compactor.copiedBytes, expiredKeys: expiryScan.expired,
             searchIndexBytes: segments.searchIndexBytes, searchIndexedBytes: segments.indexedBytes,
-            evictions: evictor.counts, evictionHistoryCount: evictor.history.count,
-            evictionHistoryBytes: evictor.history.bytes,
+            evictions: evictor.counts,
             coldBytes: segments.cold.bytes - segments.cold.dead, bytesPerKey: bytesPerKey,
             compression: compression)
     }

@@ -38,9 +38,6 @@ package struct StoreStatistics: Hashable, Sendable {
     package var searchIndexedBytes: Int
     /// Eviction and spill counters since startup.
     package var evictions: EvictionCounts
-    /// The number of evicted keys recorded individually in the eviction history.
-    package var evictionHistoryCount: Int
-    package var evictionHistoryBytes: Int
     /// The bytes of live records spilled to disk. Only a small stub of each stays in memory.
     package var coldBytes: Int
     /// The average bytes per live key: its record plus its share of the key index. Tombstones are

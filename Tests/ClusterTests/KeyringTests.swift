@@ -58,6 +58,8 @@ extension ClusterTests {
         }
 
         /// The sum over all samples of a metric.
+        private static let pings = #"gossip_received_packets_total{kind="ping"}"#
+
         private static func metric(
             _ cluster: ProcessCluster, _ node: Int, _ name: String
         ) throws -> Int {
@@ -84,9 +86,9 @@ extension ClusterTests {
                             let done = try await Self.keyring(cluster, node, arguments, with: key)
                             try #require(done.code == 0, "\(arguments): \(done.output)")
                             // Let some gossip pass with each version of the keyring.
-                            let before = try Self.metric(cluster, 0, "gossip_decrypted_total")
+                            let before = try Self.metric(cluster, 0, Self.pings)
                             try await eventually("gossip continues") {
-                                try Self.metric(cluster, 0, "gossip_decrypted_total") > before + 8
+                                try Self.metric(cluster, 0, Self.pings) > before + 4
                             }
                         }
                     }
@@ -94,9 +96,9 @@ extension ClusterTests {
                 for index in 0..<3 {
                     let report = try await Self.report(cluster, index)
                     try #require(report.ring.keys == [Self.keys[2].id])
+                    try #require(report.ring.version.number == 6)
                     try #require(report.nodes.map(\.state) == [.current, .current, .current])
                     try #require(try Self.metric(cluster, index, "gossip_rejected_total") == 0)
-                    try #require(try Self.metric(cluster, index, "gossip_keyring_version") == 6)
                     try #require(!cluster.log(index).contains("member-died"))
                     let path = cluster.directory.path + "/d\(index)/keyring"
                     let attributes = try FileManager.default.attributesOfItem(atPath: path)
@@ -182,7 +184,6 @@ extension ClusterTests {
                             cluster, 0, "gossip_rejected_total{reason=\"unknown-key\"}") > 0
                         && Self.metric(
                             cluster, 2, "gossip_rejected_total{reason=\"unknown-key\"}") > 0
-                        && Self.metric(cluster, 2, "gossip_notices_total") > 0
                 }
                 try #require(try cluster.http(0, "/readyz").status == 503)
                 for index in [0, 2] {
@@ -265,7 +266,7 @@ extension ClusterTests {
                     }
                 }
                 for index in 0..<3 {
-                    try #require(try Self.metric(cluster, index, "gossip_decrypted_total") > 0)
+                    try #require(try Self.metric(cluster, index, Self.pings) > 0)
                 }
                 // When the modes are too far apart, both sides log why they cannot communicate.
                 cluster.plans[2].arguments = plain[2].arguments + ["--gossip-encryption", "off"]

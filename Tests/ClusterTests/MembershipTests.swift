@@ -94,9 +94,8 @@ extension ClusterTests {
                 try await cluster.waitReady()
                 for line in [
                     "grepvine_gossip_sent_packets_total{kind=\"ping\"}",
-                    "grepvine_gossip_received_bytes_total{kind=\"ack\"}",
+                    "grepvine_gossip_received_packets_total{kind=\"ack\"}",
                     "grepvine_topology_members 3", "grepvine_gossip_local_health",
-                    "grepvine_member_suspicion_reports{member=\"n2\"} 0",
                 ] {
                     try await eventually(line) {
                         try cluster.http(0, "/metrics").body.contains(line)

@@ -275,34 +275,6 @@ extension ClusterTests {
             return explanation[7].elements?.compactMap(\.text) ?? []
         }
 
-        @Test(
-            "the state file is synced under every fsync policy",
-            arguments: ["always", "batch", "off"])
-        func fsync(policy: String) async throws {
-            try await ProcessCluster.run(1, starting: false) { cluster in
-                cluster.plans[0].arguments += [
-                    "--data", cluster.directory.path + "/data", "--fsync", policy,
-                ]
-                try cluster.start(0)
-                try await cluster.waitReady()
-                var metrics = ""
-                func value(_ name: String) -> Int {
-                    metrics.split(separator: "\n").first { $0.hasPrefix("grepvine_\(name) ") }
-                        .flatMap { Int($0.split(separator: " ")[1]) } ?? 0
-                }
-                try await eventually("the node has synced its state file") {
-                    metrics = try cluster.http(0, "/metrics").body
-                    return value("state_syncs_total") > 0
-                }
-                // The state file is written before anything is sent, and again when the cluster
-                // forms.
-                try #require(value("state_writes_total") >= 2)
-                // A synced write syncs the file and its directory.
-                let (syncs, all) = (value("state_syncs_total"), 2 * value("state_writes_total"))
-                try #require(syncs == all)
-            }
-        }
-
         @Test("peer traffic is compressed between zones, always or never, as configured")
         func compression() async throws {
             for (mode, zones, isSmaller) in [

@@ -25,12 +25,9 @@ extension ClusterTests {
         /// Prefixes of metrics that must not change in an idle cluster, where anti-entropy runs but
         /// finds no differences.
         private static let quiet = [
-            "topology_epoch", "repairs_total", "repair_exchanges", "repair_differences",
-            "read_repairs", "hints", "hint_bytes", "write_timestamp_retries", "recovering",
-            "sync_sent",
-            "write_failures", "read_failures", "outbox_dropped", "tombstone_gc_rejected_",
-            "tombstone_gc_purged_",
-            "versions_reused", "invalid_frames", "timestamps_rejected", "members{", "chaos_",
+            "topology_epoch", "repairs_total", "repair_exchanges", "hints", "recovering",
+            "request_errors", "outbox_dropped", "tombstones", "versions_reused", "invalid_frames",
+            "members{",
         ]
 
         private static func quietCounters(_ cluster: ProcessCluster) throws -> [String] {
@@ -73,7 +70,7 @@ extension ClusterTests {
                 try await eventually("n\(index + 1) is idle") {
                     let metrics = try Self.metrics(cluster, index)
                     return [
-                        "repair_running", "repair_differing_partitions", "sync_pulls",
+                        "repair_running", "repair_differing_partitions", "recovering_partitions",
                         "indexing", "hints",
                     ].allSatisfy { metrics[$0] == "0" }
                 }
@@ -176,8 +173,12 @@ extension ClusterTests {
             for index in 0..<3 {
                 try await eventually("nothing is pending on n\(index + 1)") {
                     let metrics = try Self.metrics(cluster, index)
-                    return ["hints", "pending_writes", "pending_reads", "chaos_held_bytes"]
-                        .allSatisfy { metrics[$0] == "0" }
+                    let faults = try await Grep.tool([
+                        "chaos", "show", "--server", "\(cluster.plans[index].address)",
+                    ])
+                    return faults.output.contains("queued 0 bytes")
+                        && ["hints", "pending_writes", "pending_reads"]
+                            .allSatisfy { metrics[$0] == "0" }
                 }
             }
             let copies = try (0..<3).map { index in

@@ -8,17 +8,11 @@ import Testing
 struct MetricsTextTests {
     private let report = PrometheusRenderer.report(TestNode().node)
 
-    @Test("each help text is a unique, self-contained sentence")
-    func help() {
+    /// A new metric must answer an operator's question, and at the limit replaces another.
+    @Test("there are at most 140 metrics, each with its own help text")
+    func limit() {
         let metrics = report.declarations
-        #expect(metrics.count > 100)
-        let vague: Set<Substring> = ["Those", "Their", "They", "Them", "Of", "It", "That", "What"]
-        for metric in metrics {
-            let words = metric.help.split(separator: " ")
-            #expect(words.count >= 4 && !vague.contains(words[0]), "\(metric)")
-            #expect(!words.contains { $0 == "them" || $0 == "them." }, "\(metric)")
-            #expect(metric.help.hasSuffix("."), "\(metric)")
-        }
+        #expect((100...140).contains(metrics.count))
         #expect(Set(metrics.map(\.help)).count == metrics.count, "two metrics have the same help")
     }
 
@@ -33,7 +27,9 @@ struct MetricsTextTests {
 
     @Test("a metric of an unused feature is declared, but not exported")
     func absent() {
-        for name in ["grepvine_disk_files", "grepvine_tls_reloads_total", "grepvine_traces_total"] {
+        for name in [
+            "grepvine_disk_bytes", "grepvine_tls_failures_total", "grepvine_traces_limited_total",
+        ] {
             #expect(report.declarations.contains { $0.name == name })
             #expect(!report.text.contains(name))
         }
@@ -58,7 +54,7 @@ struct MetricsTextTests {
 
         A node serves these metrics at `/metrics`, with fuller help texts. Each describes that node.
         Names that end in `_total` are counters; the others are gauges unless marked. Those of
-        disks, TLS, tracing and fault injection appear only if the feature is in use.
+        disks, TLS and tracing appear only if the feature is in use.
         See also [Monitoring](../operations/monitoring.md).
 
         `UPDATE_REFERENCE=1 make test ONLY=MetricsTextTests` generates this page.

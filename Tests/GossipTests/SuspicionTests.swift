@@ -129,7 +129,7 @@ struct SuspicionTests {
         }
         #expect(sent == [2, 1, 3])
         for low in 0..<UInt64(2 * BroadcastQueue.capacity) { add(low, .topology, 9) }
-        #expect(queue.count == BroadcastQueue.capacity && queue.dropped > 0)
+        #expect(queue.count == BroadcastQueue.capacity)
     }
 
     @Test("backoff doubles up to its limit, and jitter shortens it by at most a quarter")

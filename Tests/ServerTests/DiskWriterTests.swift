@@ -93,6 +93,26 @@ struct DiskWriterTests {
         }
     }
 
+    @Test(
+        "the state file and its directory are synced under every fsync policy",
+        arguments: [NodeSyncPolicy.always, .batch, .off])
+    func stateSync(_ policy: NodeSyncPolicy) throws {
+        try withReply(policy) { server, disk, _ in
+            let now = server.now.instant
+            disk.persist(
+                PersistedNodeState(id: disk.wal.owner, bootEpoch: 8), server.node, now: now)
+            disk.beginGroupCommit(server.node, now: now)
+            disk.start(name: "test")
+            // One write is that of the startup.
+            try waitUntil {
+                disk.maintain(server.node, now: now)
+                return server.node.context.metrics.stateWrites == 2
+            }
+            let syncs = server.node.context.metrics.stateSyncs
+            #expect(syncs == 4)
+        }
+    }
+
     @Test("a hung disk stops the node, and the directory stays locked until the write ends")
     func hungDisk() throws {
         defer { try? FileManager.default.removeItem(atPath: directory) }

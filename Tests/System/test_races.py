@@ -19,8 +19,9 @@ pytestmark = pytest.mark.slow
 EMBEDDED_TESTS = "Embedded(Node|Cluster)Tests|EmbeddingTests|InProcessClientTests|SearchPoolTests"
 # Each of these shows that one kind of background work has run.
 WORKER_METRICS = [
-    "searches_total", "indexes_built_total", "compressed_values", "disk_syncs_total",
-    "disk_value_bytes", "journal_matched_documents_total", "compaction_copied_bytes_total"]
+    "searched_bytes_total", "indexed_bytes_total", "compressed_values",
+    "disk_sync_duration_seconds_count", "disk_value_bytes", "journal_matched_documents_total",
+    "compaction_copied_bytes_total"]
 DOCUMENTS = 4000
 
 

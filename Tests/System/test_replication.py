@@ -6,6 +6,7 @@ The tests print their measurements. LONG=1 selects five-minute outages and thirt
 import collections
 import concurrent.futures
 import contextlib
+import json
 import os
 import re
 import signal
@@ -25,10 +26,8 @@ FAULT_SECONDS, SOAK_SECONDS = (300, 1800) if IS_LONG else (30, 60)
 REPAIR_INTERVAL = 10
 # Metrics that must not change on an idle cluster, where anti-entropy runs but finds no differences.
 IDLE_METRICS = re.compile(
-    r"topology_epoch|repairs_total|repair_exchanges|repair_differences|read_repairs|hints"
-    r"|write_timestamp_retries|recovering|sync_sent|write_failures|read_failures|outbox_dropped"
-    r"|tombstone_gc_rejected_|tombstone_gc_purged|versions_reused|invalid_frames"
-    r"|timestamps_rejected|members\{|chaos_")
+    r"topology_epoch|repairs_total|repair_exchanges|hints|recovering|request_errors"
+    r"|outbox_dropped|tombstones|versions_reused|invalid_frames|members\{")
 
 
 @pytest.fixture
@@ -79,6 +78,10 @@ def write_keys(nodes, count):
 def chaos(nodes, *arguments):
     for node in nodes:
         node.require("chaos", *arguments, "--timeout", "30s")
+
+
+def fault_counts(nodes, name):
+    return [json.loads(node.require("chaos", "show", "--json"))["counts"][name] for node in nodes]
 
 
 def metric(nodes, name):
@@ -147,7 +150,7 @@ def test_packet_loss_fails_few_writes(cluster):
         time.sleep(FAULT_SECONDS)
     done, failed = counts()
     assert failed / done < 0.005
-    assert all(metric(nodes, "chaos_dropped_total"))
+    assert all(fault_counts(nodes, "dropped"))
     chaos(nodes, "heal")
     cluster.await_sync()
 
@@ -211,6 +214,7 @@ def test_memory_is_stable_under_writes_and_faults(cluster):
         warm = memory_after_faults(60 if IS_LONG else 40)
         assert growth(warm, memory_after_faults(SOAK_SECONDS)) < 0.05
     cluster.await_sync()
-    for name in ("hints", "pending_writes", "pending_reads", "chaos_held_bytes"):
+    for name in ("hints", "pending_writes", "pending_reads"):
         assert not any(metric(nodes, name)), name
+    assert not any(fault_counts(nodes, "queued_bytes"))
     assert count_mismatches(cluster, 20_000) == 0

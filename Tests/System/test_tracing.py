@@ -205,7 +205,6 @@ def test_a_failed_collector_delays_neither_writes_nor_a_shutdown(new_cluster, ha
             "--trace-endpoint", f"http://{HOST}:{collector.getsockname()[1]}", "--trace-sample",
             "100%", "--trace-timeout", "5s", "--trace-max-rate", 100_000).start(3)
         wait_until("the queue is full", is_queue_full)
-        assert node.metrics()["trace_queued_spans"] <= 16384
         wait_until("two requests fail", lambda: node.metrics()["trace_export_failures_total"] > 1)
         lines = [line for line in node.log().splitlines() if "trace-export-failed" in line]
         assert 1 <= len(lines) <= 2 and reason in lines[0]

@@ -122,7 +122,7 @@ def await_indexes(cluster):
     def is_idle():
         metrics = [node.metrics() for node in cluster.members]
         history.append(tuple(
-            sum(each[name] for each in metrics) for name in ("indexing", "indexes_built_total")))
+            sum(each[name] for each in metrics) for name in ("indexing", "indexed_bytes_total")))
         return history.count((0, history[-1][1])) == history.maxlen
 
     wait_until("indexing ends", is_idle, 300, pause=0.5)

@@ -31,19 +31,6 @@ extension PrometheusRenderer {
             metrics.responses.sorted { $0.key < $1.key }.flatMap { route, counts in
                 counts.sorted { $0.key < $1.key }.map { ([route, "\($0)"], $1) }
             })
-        report.gauge(
-            "http_buffered_body_bytes", "Bytes of HTTP request bodies that are held in memory.",
-            metrics.bufferedBytes)
-    }
-
-    static func httpKeys(_ metrics: HTTPKeyMetrics, _ report: inout PrometheusWriter) {
-        report.counter(
-            "http_key_requests_total", "Requests to /v1/keys, by outcome.", by: "outcome",
-            HTTPKeyMetrics.Outcome.allCases.map { ($0.rawValue, metrics[$0]) })
-        report.counter(
-            "http_key_degraded_replies_total",
-            "Replies of /v1/keys for a key of which a replica was unreachable.",
-            metrics.degradedReplies)
     }
 
     static func mcp(_ metrics: MCPMetrics, _ report: inout PrometheusWriter) {
@@ -66,8 +53,6 @@ extension PrometheusRenderer {
             "tls_files_usable",
             "0 while this node's certificate files have changed and cannot be loaded, else 1.",
             tls.map { $0.areFilesUsable ? 1 : 0 })
-        report.counter(
-            "tls_reloads_total", "Times this node loaded changed certificate files.", tls?.reloads)
         report.counter(
             "tls_failures_total",
             "Connections of this node that ended with a TLS error, a handshake timeout, or "

@@ -2,25 +2,12 @@ import GrepvineReplication
 
 extension PrometheusRenderer {
     static func tracing(_ context: NodeContext, _ report: inout PrometheusWriter) {
-        let spans = context.spans.isEnabled ? context.spans : nil
-        let (sources, sampler) = (
-            spans == nil ? nil : TraceSampler.Source.allCases, context.sampler
-        )
-        report.counter(
-            "traces_total", "Requests and background tasks that this node has traced.",
-            by: "source", sources?.map { ("\($0)", sampler.started[$0] ?? 0) })
+        let sources = context.spans.isEnabled ? TraceSampler.Source.allCases : nil
         report.counter(
             "traces_limited_total",
             "Requests and background tasks that this node selected for tracing, and ran without a"
                 + " trace because of a limit on traces per second or on open spans.",
-            by: "source", sources?.map { ("\($0)", sampler.limited[$0] ?? 0) })
-        report.gauge(
-            "trace_open_spans", "Spans that this node has started and not yet ended.",
-            spans?.openCount)
-        report.counter(
-            "trace_span_overflows_total",
-            "Spans that this node did not record because too many were open or had just ended.",
-            spans?.overflows)
+            by: "source", sources?.map { ("\($0)", context.sampler.limited[$0] ?? 0) })
     }
 
     static func spanExport(_ export: SpanExportMetrics?, _ report: inout PrometheusWriter) {
@@ -43,10 +30,5 @@ extension PrometheusRenderer {
             "Failed requests with this node's trace spans to the OTLP collector, including those "
                 + "that were retried.",
             export?.failedRequests)
-        report.gauge(
-            "trace_queued_spans",
-            "Trace spans of this node that wait for export to the OTLP collector or are being "
-                + "sent.",
-            export?.queued)
     }
 }

@@ -30,14 +30,12 @@ package enum PrometheusRenderer {
         rebalancing(node, &report)
         access(node, &report)
         http(node.metrics.http, &report)
-        httpKeys(node.metrics.httpKeys, &report)
         mcp(node.metrics.mcp, &report)
         gossip(node, &report)
         gossipEncryption(node, &report)
         greps(node, &report)
         search(node, &report)
         jobs(node.jobs, &report)
-        chaos(node.metrics.chaos, &report)
         tracing(node.context, &report)
         return report
     }
@@ -65,18 +63,10 @@ package enum PrometheusRenderer {
             "Memory used by tombstones (markers of deleted or expired keys) on this node, in "
                 + "bytes.",
             store.tombstoneBytes)
-        report.gauge(
-            "expiring_keys",
-            "Keys stored on this node that have a TTL.", store.expiringKeys)
         report.counter(
             "expired_keys_total",
             "Keys on this node that were replaced by a tombstone because their TTL ran out.",
             store.expiredKeys)
-        report.gauge(
-            "memory_segments",
-            "Segments (append-only blocks of stored data) on this node, including those kept only "
-                + "on disk.",
-            store.segments)
         report.gauge(
             "memory_allocated_bytes",
             "Memory allocated by this node's storage engine for data, indexes and eviction "
@@ -87,16 +77,6 @@ package enum PrometheusRenderer {
             "Memory used by current keys, values and tombstones on this node, excluding indexes, "
                 + "in bytes.",
             store.liveBytes)
-        report.gauge(
-            "memory_dead_bytes",
-            "Memory on this node held by overwritten or deleted data until compaction frees it, "
-                + "in bytes.",
-            store.deadBytes)
-        report.gauge(
-            "memory_index_bytes",
-            "Memory used by this node's key index (the hash table for key lookups), in bytes. "
-                + "Grep indexes are not included.",
-            store.indexBytes)
         report.gauge(
             "grep_index_bytes",
             "Memory used by the indexes that speed up grep queries on this node, in bytes.",
@@ -124,9 +104,6 @@ package enum PrometheusRenderer {
         report.gauge(
             "compressed_values", "Values and chunks that this node stores in compressed form.",
             store.compression.values)
-        report.gauge(
-            "compression_dictionaries", "Dictionaries that this node keeps for compressed values.",
-            store.compression.dictionaries)
         report.counter(
             "compression_inline_bytes_total",
             "Bytes that this node compressed while a write waited for memory.",
@@ -160,34 +137,14 @@ package enum PrometheusRenderer {
                 + "replicas have acknowledged.",
             node.replica.partitions.behindCount)
         report.gauge(
-            "sync_pulls",
-            "Recovery transfers to this node that are running or queued, one per partition (key "
-                + "shard) and source replica.",
-            node.recovery.pendingCount
-        )
-        report.counter(
-            "sync_sent_bytes_total",
-            "Bytes of data this node streamed to replicas that were recovering, as after a "
-                + "restart.",
-            metrics.syncBytes)
-        report.gauge(
             "pending_writes",
             "Writes coordinated by this node that still await a replica's acknowledgement, even "
                 + "if the client already has its reply.",
             node.writes.count)
         report.gauge(
-            "pending_write_bytes",
-            "Size of the writes coordinated by this node that still await a replica's "
-                + "acknowledgement, in bytes.",
-            node.pendingWork.writeBytes)
-        report.gauge(
             "pending_reads",
             "Reads coordinated by this node that are waiting for replies from replicas.",
             node.reads.count)
-        report.gauge(
-            "outbox_bytes",
-            "Bytes waiting in this node's send queue, by destination node (peer).", by: "peer",
-            node.peers.all.map { ($0.name, $0.outbox.count) })
         report.counter(
             "outbox_dropped_total",
             "Internode messages this node dropped because the send queue was full, by destination "
@@ -213,48 +170,19 @@ package enum PrometheusRenderer {
             "Malformed or unknown messages (frames) that this node received over the binary RPC "
                 + "protocol.",
             metrics.invalidFrames)
-        report.counter(
-            "handshakes_rejected_total",
-            "Incoming RPC connections this node rejected for a wrong cluster, an incompatible "
-                + "protocol version or a duplicate node id.",
-            metrics.handshakesRejected)
-        report.counter(
-            "timestamps_rejected_total",
-            "Received timestamps that this node rejected as more than 500 ms in the future. An "
-                + "increase indicates clock skew.",
-            node.context.clock.rejectedCount)
     }
 
     private static func gossipEncryption(_ node: Node, _ report: inout PrometheusWriter) {
         let filter = node.gossipFilter
-        report.counter(
-            "gossip_decrypted_total",
-            "Encrypted gossip packets that this node decrypted and accepted.",
-            filter.decrypted)
         report.counter(
             "gossip_rejected_total",
             "Gossip packets rejected by this node's encryption and replay checks, by"
                 + " reason, such as unencrypted, no-keys (this node has no key), forged (failed"
                 + " authentication), previous-boot (predates the sender's restart).",
             by: "reason", DatagramRejection.allCases.map { ($0.rawValue, filter.count(of: $0)) })
-        report.counter(
-            "gossip_notices_total",
-            "Notices received from other nodes that they reject this node's gossip, as when "
-                + "encryption keys or settings differ.",
-            filter.notices)
-        report.gauge(
-            "gossip_replay_senders",
-            "Senders of encrypted gossip whose recent nonces this node tracks to detect replayed "
-                + "packets.",
-            filter.senders)
         report.gauge(
             "gossip_keys",
             "Gossip encryption keys in this node's keyring; 0 if none is configured.",
             node.keyring.ring?.keys.count ?? 0)
-        report.gauge(
-            "gossip_keyring_version",
-            "Version of the cluster's set of gossip encryption keys as known to this node. Rises "
-                + "with each change and should be equal on all nodes.",
-            Int(clamping: node.keyring.ring?.version.number ?? 0))
     }
 }

@@ -58,19 +58,8 @@ struct PrometheusWriter {
     ) {
         let name = declare(.histogram, name, help, labels, isWritten: all != nil)
         for (values, latency) in all ?? [] {
-            buckets(
-                name, Self.joined(labels, values), Self.bounds,
-                latency.cumulativeCounts.map(\.count), Self.seconds(latency.sum), latency.count)
+            buckets(name, Self.joined(labels, values), latency)
         }
-    }
-
-    /// Adds a histogram with bounds in seconds. A nil duration counts only in the bucket `+Inf`.
-    mutating func histogram(_ name: String, _ help: String, bounds: [Int], _ all: [Duration?]) {
-        let name = declare(.histogram, name, help, [], isWritten: true)
-        let known = all.compactMap(\.self)
-        let counts = bounds.map { bound in UInt64(known.count { $0 <= .seconds(bound) }) }
-        let sum = known.reduce(0) { $0 + $1.wholeMilliseconds / 1000 }
-        buckets(name, "", bounds.map(\.description), counts, "\(sum)", UInt64(all.count))
     }
 
     /// Returns the full name. All but the standard process metrics get the prefix `grepvine_`.
@@ -87,19 +76,16 @@ struct PrometheusWriter {
         text += labels.isEmpty ? "\(name) \(value)\n" : "\(name){\(labels)} \(value)\n"
     }
 
-    private mutating func buckets(
-        _ name: String, _ labels: String, _ bounds: [String], _ counts: [UInt64], _ sum: String,
-        _ total: UInt64
-    ) {
+    private mutating func buckets(_ name: String, _ labels: String, _ latency: LatencyHistogram) {
         let start = "\(name)_bucket{\(labels)\(labels.isEmpty ? "" : ",")le=\""
-        for (bound, count) in zip(bounds, counts) {
+        for (bound, count) in zip(Self.bounds, latency.cumulativeCounts.map(\.count)) {
             text += start
             text += bound
             text += "\"} \(count)\n"
         }
-        text += "\(start)+Inf\"} \(total)\n"
-        sample("\(name)_sum", labels, sum)
-        sample("\(name)_count", labels, "\(total)")
+        text += "\(start)+Inf\"} \(latency.count)\n"
+        sample("\(name)_sum", labels, Self.seconds(latency.sum))
+        sample("\(name)_count", labels, "\(latency.count)")
     }
 
     private static let bounds = LatencyHistogram().cumulativeCounts.map {

@@ -53,8 +53,6 @@ struct BroadcastQueue: Sendable {
     static let capacity = 1024
     private var queue = TransmitLimitedQueue<GossipBroadcast>()
     private var lastSequence: Int64 = 0
-    /// The number of broadcasts dropped because the queue was full.
-    private(set) var dropped = 0
 
     var isEmpty: Bool { queue.isEmpty }
 
@@ -64,10 +62,7 @@ struct BroadcastQueue: Sendable {
     /// transmit counts, the oldest goes first.
     mutating func enqueue(_ broadcast: GossipBroadcast) {
         queue.removeAll { $0.origin.id == broadcast.origin.id && $0.kind == broadcast.kind }
-        if count == Self.capacity {
-            queue.removeLast()
-            dropped += 1
-        }
+        if count == Self.capacity { queue.removeLast() }
         lastSequence += 1
         queue.insert(broadcast, rank: lastSequence)
     }

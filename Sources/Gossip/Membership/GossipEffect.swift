@@ -85,21 +85,12 @@ package struct GossipStatistics: Hashable, Sendable {
     package var wrongCluster = 0
     /// Updates rejected for an implausible incarnation or boot epoch.
     package var implausible = 0
-    package var probes = 0
     package var failedProbes = 0
-    /// Fallback probes sent over a TCP stream after a direct UDP ping went unacknowledged.
-    package var streamProbes = 0
     package var streamAcks = 0
     /// Times that a member became suspect in this node's view.
     package var suspicions = 0
-    /// Times that a suspect, dead or departed member became alive again.
-    package var recoveries = 0
-    /// Members that this node declared dead when their suspicion timed out.
-    package var deaths = 0
     package var refutations = 0
     package var pulls = 0
-    /// State syncs that this node started over a TCP stream.
-    package var syncs = 0
     package var syncedUpdates = 0
     /// Wake-ups so late that this process must have been paused.
     package var pauses = 0

@@ -283,8 +283,6 @@ package struct Membership: Sendable {
 
     /// The number of membership updates waiting to be sent.
     package var queuedUpdates: Int { dissemination.count }
-    package var queuedBroadcasts: Int { broadcasts.count }
-    package var droppedBroadcasts: Int { broadcasts.dropped }
 
     /// Whether no other member is live.
     package var isIsolated: Bool { table.liveCount == (localMember.liveness.isLive ? 1 : 0) }
@@ -503,7 +501,6 @@ package struct Membership: Sendable {
             target: target, nonce: random.next(), sent: now, indirectAt: now + indirectAfter,
             deadline: now + deadlineAfter)
         guard let peer = table[target], probing.begin(probe) else { return }
-        statistics.probes += 1
         ping(peer, nonce: probe.nonce, into: &effects)
     }
 
@@ -536,7 +533,6 @@ package struct Membership: Sendable {
             }
             probing.recordIndirectProbes(probe.nonce, by: intermediaries.count)
             if links.contains(probe.target) {
-                statistics.streamProbes += 1
                 stream(.probe(nonce: probe.nonce), to: probe.target, into: &effects)
             }
         }
@@ -606,7 +602,6 @@ package struct Membership: Sendable {
     ) {
         var update = table.peers[index].makeUpdate(withMetadata: false)
         update.state.liveness = .dead
-        statistics.deaths += 1
         merge(update, at: index, now: now, into: &effects)
     }
 
@@ -759,8 +754,6 @@ package struct Membership: Sendable {
         if merge.event == .suspected {
             statistics.suspicions += 1
             probeToConfirm(update.id, now: now, into: &effects)
-        } else if merge.event == .recovered {
-            statistics.recoveries += 1
         }
     }
 
@@ -1425,7 +1418,6 @@ extension Membership {
     // of the entire table.
 
     mutating func startSync(with peer: NodeID, into effects: inout [GossipEffect]) {
-        statistics.syncs += 1
         stream(.compare(digests: bucketDigests), to: peer, into: &effects)
     }
 

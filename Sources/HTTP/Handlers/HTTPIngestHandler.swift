@@ -211,7 +211,6 @@ struct HTTPIngestHandler: HTTPHandler {
         _ result: IngestResult, isRepeated: Bool, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) {
-        if isRepeated { node.context.metrics.ingest.repeatedRequests += 1 }
         let id = call.id
         call.respond(200, &output) { json in
             result.write(to: &json)

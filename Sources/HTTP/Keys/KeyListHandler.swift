@@ -53,7 +53,7 @@ struct KeyListHandler: HTTPHandler {
             call.submit(.grepNext(stream: batch.stream), node)
         case .nextGrep: search(&call, node, &output)
         case .done:
-            guard listing.summary.isComplete else { throw Self.incomplete(listing.summary, node) }
+            guard listing.summary.isComplete else { throw Self.incomplete(listing.summary) }
             respond(&call, node, &output)
         }
     }
@@ -72,7 +72,6 @@ struct KeyListHandler: HTTPHandler {
     }
 
     private func respond(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer) {
-        node.context.metrics.httpKeys[.listed] += 1
         var headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
         if listing.query.consistency == .one, node.topology?.replicas ?? 1 > 1 {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
@@ -81,8 +80,7 @@ struct KeyListHandler: HTTPHandler {
         call.respond(200, headers: headers, body: body, &output)
     }
 
-    private static func incomplete(_ summary: GrepSummary, _ node: Node) -> HTTPProblem {
-        node.context.metrics.httpKeys[.incompleteListing] += 1
+    private static func incomplete(_ summary: GrepSummary) -> HTTPProblem {
         let text =
             "\(summary.missingPartitions) of \(Partition.count) partitions could not be listed"
             + " (\(summary.reasonNames.joined(separator: ", "))); repeat the request"

@@ -79,7 +79,7 @@ struct KeyReadHandler: HTTPHandler {
         if entry?.mayBeStale ?? isWeakRead {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
         }
-        guard let entry else { throw request.notFound(headers + request.finish(.miss, node)) }
+        guard let entry else { throw request.notFound(headers + request.missingReplicas(node)) }
         headers.append(.entityTag(entry.version))
         if let expiry = entry.expiry { headers.append(.timeToLive(expiry - node.now.wall)) }
         guard !entry.contentType.isCollection || decoding != nil else {
@@ -93,13 +93,13 @@ struct KeyReadHandler: HTTPHandler {
         guard required.holds(for: entry.version, hasValue: true) else {
             throw request.preconditionFailed(
                 "the key has the version \(entry.version), which If-Match does not list",
-                headers + request.finish(.preconditionFailed, node))
+                headers + request.missingReplicas(node))
         }
         guard request.precondition.holds(for: entry.version, hasValue: true) else {
             return call.respond(
-                304, headers: headers + request.finish(.notModified, node), &output)
+                304, headers: headers + request.missingReplicas(node), &output)
         }
-        headers += request.finish(.hit, node)
+        headers += request.missingReplicas(node)
         guard let path else { return try send(entry, headers, &call, &output) }
         let read = PathRead(path: path, entry: entry, headers: headers)
         guard !read.isQuick else {

@@ -34,12 +34,10 @@ struct KeyRequest {
         node.topology?.establishedOwners(of: Partition(of: key)) ?? []
     }
 
-    /// Counts the outcome. Returns the header that reports unreachable replicas, if there are any.
-    func finish(_ outcome: HTTPKeyMetrics.Outcome, _ node: Node) -> [HTTPHeader] {
-        node.context.metrics.httpKeys[outcome] += 1
+    /// Returns the header that reports unreachable replicas, if there are any.
+    func missingReplicas(_ node: Node) -> [HTTPHeader] {
         let missing = owners(node).count { !node.context.isReachable($0) }
         guard missing > 0 else { return [] }
-        node.context.metrics.httpKeys.degradedReplies += 1
         return [HTTPHeader(Self.missingHeader, "\(missing)")]
     }
 

@@ -83,7 +83,6 @@ struct KeyWriteHandler: HTTPHandler {
         do throws(SchemaViolation) {
             value = try plan.check(value) ?? value
         } catch {
-            node.context.metrics.httpKeys[.invalidDocument] += 1
             throw HTTPProblem(422, error.code, error.reason + "; nothing was written")
         }
         if let failure = node.context.sizeFailure(ofValue: value.count) {
@@ -114,11 +113,11 @@ struct KeyWriteHandler: HTTPHandler {
         request.session.record(version, of: request.key)
         var headers = [HTTPHeader(KeyRequest.sessionHeader, request.session.text)]
         guard !isDelete else {
-            headers += request.finish(existed ? .deleted : .miss, node)
+            headers += request.missingReplicas(node)
             guard existed else { throw request.notFound(headers) }
             return call.respond(204, headers: headers, &output)
         }
-        headers += [.entityTag(version)] + request.finish(.written, node)
+        headers += [.entityTag(version)] + request.missingReplicas(node)
         if case .after(let time) = expiration { headers.append(.timeToLive(time)) }
         call.respond(existed ? 204 : 201, headers: headers, &output)
     }
@@ -130,11 +129,11 @@ struct KeyWriteHandler: HTTPHandler {
         switch response {
         case .written(let receipt): return (receipt.version, receipt.existed)
         case .atomic(.null, _) where request.precondition.isEmpty:
-            throw request.notFound(request.finish(.miss, node))
+            throw request.notFound(request.missingReplicas(node))
         case .atomic(.null, _): throw unmetPrecondition(node)
         case .atomic(.array(let replies), let version):
             if case .error(let text, let code)? = replies.last {
-                throw isPatch ? Self.patchProblem(text, code, node) : .badRequest(text)
+                throw isPatch ? Self.patchProblem(text, code) : .badRequest(text)
             }
             return (version, replies.first == .integer(1))
         default: throw HTTPProblem(unexpected: response)
@@ -144,7 +143,7 @@ struct KeyWriteHandler: HTTPHandler {
     private func unmetPrecondition(_ node: Node) -> HTTPProblem {
         request.preconditionFailed(
             "the key does not meet the precondition; nothing was written",
-            request.finish(.preconditionFailed, node))
+            request.missingReplicas(node))
     }
 
     /// Returns the request that runs `command` if the precondition holds. Its first reply says
@@ -170,15 +169,13 @@ struct KeyWriteHandler: HTTPHandler {
     }
 
     /// Translates an error of JSON.MERGE. The detail leaves out the codes that begin the text.
-    private static func patchProblem(
-        _ text: String, _ code: CommandReply.ErrorCode, _ node: Node
-    ) -> HTTPProblem {
+    private static func patchProblem(_ text: String, _ code: CommandReply.ErrorCode) -> HTTPProblem
+    {
         let detail = String(text.drop { $0 != " " }.dropFirst())
         switch code {
         case .wrongType: return HTTPProblem(409, "wrong-type", detail)
         case .tooLarge: return HTTPProblem(413, "too-large", detail)
         case .invalidJSON, .schemaViolation:
-            node.context.metrics.httpKeys[.invalidDocument] += 1
             let kind: SchemaViolation.Kind = code == .invalidJSON ? .invalidJSON : .schema
             let reason = detail.dropFirst("\(kind.rawValue): ".count)
             return HTTPProblem(422, kind.rawValue, reason + "; nothing was written")

@@ -630,10 +630,7 @@ extension GrepCoordinator {
             let assignments = replacements(
                 for: source, of: stream, excluding: attempts.all, context, replica)
             guard let assignments, !assignments.isEmpty else { continue }
-            guard hedging.budget.tryAcquire() else {
-                context.metrics.grep.hedgesDenied += 1
-                continue
-            }
+            guard hedging.budget.tryAcquire() else { continue }
             context.metrics.grep.hedges += 1
             hedging.markSlow(source.owner, now: context.now.instant)
             streams[id]?.markHedged(source.search)
@@ -1082,7 +1079,6 @@ extension GrepCoordinator {
             context.metrics.grep.searchesShared += 1
             return
         }
-        context.metrics.grep.searchedDocuments += report.work.documents
         context.metrics.grep.searchedBytes += report.work.scannedBytes
         context.metrics.grep.skippedBytes += report.work.skippedBytes
     }

@@ -34,11 +34,7 @@ extension SegmentIndexer {
         if let corrupt = report.corruptSegment { replica.salvage(corrupt, context) }
         guard let index = report.index else { return }
         context.metrics.grep.indexedBytes += UInt64(index.covered)
-        if replica.attach(index, to: report.order) {
-            context.metrics.grep.indexesBuilt += 1
-        } else {
-            context.metrics.grep.indexesDiscarded += 1
-        }
+        replica.attach(index, to: report.order)
         indexNext(context, replica)
     }
 }

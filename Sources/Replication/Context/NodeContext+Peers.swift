@@ -107,7 +107,6 @@ extension NodeContext {
         guard let index = peers.position(of: owner), peers.all[index].isConnected,
             peers.all[index].health.recordTimeout(at: now.instant)
         else { return }
-        metrics.slowPeers += 1
         warn(of: PeerWarningKey(peer: owner, name: "peer-slow"))
         emit(.peerUnresponsive(owner))
     }

@@ -133,7 +133,6 @@ extension LocalReplica {
             }
         case .conflictingValue: reportVersionReuse(record, context)
         case .evicted:
-            context.metrics.evictedCopies += 1
             PeerEvictionNotice.append(record.key, record.version, to: &merged.evictionNotices)
         case .identical, .superseded: break
         }
@@ -210,7 +209,6 @@ extension LocalReplica {
         }
         guard old != nil, !resets.isEmpty else { return [] }
         endPromises(in: PartitionSet(resets.map(\.key)))
-        context.metrics.rebalance.resetPartitions += UInt64(resets.count)
         context.log(.warning, "partitions-reset", ["partitions": .count(resets.count)])
         return resets.map(\.key)
     }
@@ -448,8 +446,8 @@ extension LocalReplica {
         store.resetEvictionHistory(of: partition)
     }
 
-    package func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool {
-        store.attach(index, to: job)
+    package func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) {
+        _ = store.attach(index, to: job)
     }
 
     package var keyChanges: KeyChangeBuffer {

@@ -203,7 +203,6 @@ package struct TopologyRegister {
 
     private mutating func backOff(_ context: NodeContext) {
         round = nil
-        context.metrics.rebalance.preemptedProposals += 1
         let random = FastHash.fold(context.nextID(), context.clock.origin)
         let range = UInt64(backoff.next().wholeMilliseconds)
         backoffEnd = context.now.instant + .milliseconds(10 + Int64(random % range))

@@ -326,7 +326,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
             return isRecent || free < needed ? allocationFailure.reason : nil
         }
         var metrics = DiskMetrics()
-        (metrics.files, metrics.bytes) = (sizes.count, sizes.values.reduce(0, +))
+        metrics.bytes = sizes.values.reduce(0, +)
         metrics.free = free
         metrics.isOutOfDescriptors = allocationFailure?.isOutOfDescriptors == true
         if !metrics.isOutOfDescriptors { metrics.fullReason = allocationFailure?.description }

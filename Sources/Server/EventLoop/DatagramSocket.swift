@@ -6,15 +6,13 @@ package import GrepvineTransport
 /// A non-blocking UDP socket that sends and receives up to 32 datagrams per system call, using
 /// preallocated buffers.
 package final class DatagramSocket {
-    /// The maximum datagram size, in bytes. Larger incoming datagrams are dropped and counted.
+    /// The maximum datagram size, in bytes. Larger incoming datagrams are dropped.
     package static let maxDatagramSize = 2048
     private static let batchSize = Int(grepvine_datagram_batch)
 
     package private(set) var descriptor: Int32
     /// The address that the socket is bound to, with the actual port if port 0 was requested.
     package let local: SocketAddress
-    /// The number of incoming datagrams dropped for exceeding `maxDatagramSize`.
-    package private(set) var truncated: UInt64 = 0
     /// The number of outgoing datagrams that the kernel rejected or had no buffer space for.
     package private(set) var dropped: UInt64 = 0
 
@@ -53,9 +51,7 @@ package final class DatagramSocket {
         let count = Int(try checked(result, .receive, local.description))
         for index in 0..<count {
             let datagram = inbound.datagrams[index]
-            if datagram.truncated != 0 {
-                truncated += 1
-            } else {
+            if datagram.truncated == 0 {
                 body(inbound.slot(index), SocketAddress(datagram.peer))
             }
         }

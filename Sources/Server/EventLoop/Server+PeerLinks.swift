@@ -419,7 +419,6 @@ extension GrepvineServer {
                 ])
         }
         while let item = faultFilter?.popDue(now.instant) { releaseDelayedTraffic(item) }
-        node.context.metrics.chaos = faultFilter?.counts
     }
 
     /// Delivers one datagram or frame that fault injection has delayed. A frame is dropped if its

@@ -96,7 +96,6 @@ extension GrepvineServer {
         var metrics = node.context.metrics.tls ?? TLSMetrics()
         do throws(TLSError) {
             if try certificates?.reloadIfChanged() == true {
-                metrics.reloads += 1
                 logEvent(.info, "certificates-reloaded")
             }
             metrics.areFilesUsable = true

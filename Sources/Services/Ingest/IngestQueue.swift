@@ -54,7 +54,6 @@ package struct IngestQueue {
         let budget = self.budget ?? RequestBudget(rate: rate, now: context.now.instant)
         self.budget = budget
         guard !budget.take(now: context.now.instant) else { return nil }
-        context.metrics.ingest.limitedRequests += 1
         let cause = "this node is limited to \(rate) ingest requests per second (ingest-rate)"
         return GrepvineFailure(.rateLimited, cause: cause, outcome: .notApplied)
     }
@@ -118,7 +117,6 @@ package struct IngestQueue {
     ) -> Bool {
         guard context.requireClusterTime(id) else { return false }
         guard bytes < context.limits.maxPendingBytes / 2 else {
-            context.metrics.ingest.failedBatches += 1
             let cause = "\(bytes) bytes of documents are waiting to be written; retry later"
             context.reply(
                 .failure(GrepvineFailure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
@@ -268,7 +266,6 @@ package struct IngestQueue {
             context.metrics.ingest.bytes += UInt64(run.batch.documents.size)
             return context.reply(.ingested(result), to: run.request)
         }
-        context.metrics.ingest.failedBatches += 1
         if failure.code == .overloaded { lastRefusal = context.now.instant }
         result.unconfirmed = run.next - result.stored - result.rejected
         result.failure = failure

@@ -51,8 +51,6 @@ package struct JobCoordinator {
     /// Whether clients have sent requests since the previous periodic check.
     private var isYielding = false
     private var clientRequestsAtLastTick: UInt64 = 0
-    /// The documents that this node has deleted or expired for jobs.
-    package var changedDocuments: UInt64 = 0
 
     package init() {}
 
@@ -817,7 +815,6 @@ extension JobCoordinator {
         switch response {
         case .atomic(.array(let replies), _) where replies == [.integer(1)]:
             attempt?.counts.applied += 1
-            changedDocuments += 1
         case .atomic(.null, let current)
         where current != matched
             && rewrites.original(of: current) == rewrites.original(of: matched):

@@ -313,7 +313,6 @@ package struct Rebalancer {
         let overdue = adoptions.last { now - $0.at > context.timeouts.operation * 4 }
         let step = view.nextStep(overdueEpoch: overdue?.epoch ?? 0)
         guard !step.isEmpty else { return nil }
-        context.metrics.rebalance.cancelledMoves += UInt64(step.cancelled.count)
         return step.applied(to: topology)
     }
 }

@@ -475,7 +475,6 @@ extension KeyTracker {
         guard var client = clients.removeValue(forKey: session) else { return }
         defer { clients[session] = client }
         let keys = client.takePending()
-        context.metrics.tracking.invalidations += UInt64(keys?.count ?? 1)
         guard let poll = client.poll.take() else {
             let target = client.options?.redirect ?? session
             let message = keys.map { CacheInvalidation.keys($0, isRedirected: target != session) }
@@ -535,7 +534,6 @@ extension KeyTracker {
             invalidate(key, for: session)
             return false
         }
-        context.metrics.tracking.invalidations += 1
         return true
     }
 

@@ -17,7 +17,6 @@ struct EvictionHistory {
     private var buckets = 1
     /// How many evicted keys the history can record individually, over all partitions.
     private let capacity: Int
-    private(set) var count = 0
     /// Whether nothing has ever been evicted. Writes and reads check this first to skip the lookup.
     private(set) var isEmpty = true
     /// The highest timestamp that was ever recorded.
@@ -89,7 +88,6 @@ struct EvictionHistory {
         let displaced = min(bucket[2 * lowest + 1], clock.rawValue)
         raiseFloor(partition, to: HybridTimestamp(rawValue: displaced))
         guard bucket[2 * lowest + 1] < clock.rawValue else { return }
-        if bucket[2 * lowest] == 0 { count += 1 }
         bucket[2 * lowest] = id
         bucket[2 * lowest + 1] = clock.rawValue
     }
@@ -112,7 +110,6 @@ struct EvictionHistory {
         guard let bucket = bucket(of: id, partition) else { return }
         for way in 0..<Self.ways where bucket[2 * way] == id {
             (bucket[2 * way], bucket[2 * way + 1]) = (0, 0)
-            count -= 1
         }
     }
 
@@ -147,7 +144,6 @@ struct EvictionHistory {
         for position in 0..<buckets * Self.ways where words[2 * position] != 0 {
             raiseFloor(partition, to: HybridTimestamp(rawValue: words[2 * position + 1]))
             (words[2 * position], words[2 * position + 1]) = (0, 0)
-            count -= 1
         }
     }
 

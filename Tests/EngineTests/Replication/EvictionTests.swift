@@ -59,7 +59,7 @@ struct EvictionTests {
         #expect(info.contains("evicted_keys:\(evicted)\r\n"))
         #expect(evicted + test.node.store.liveKeys == 12_000)
         #expect(try #require(metric("memory_allocated_bytes")) <= 4 << 20 + 1 << 17)
-        #expect(try #require(metric("memory_bytes_per_key")) > 1000)
+        #expect(test.node.store.statistics.bytesPerKey > 1000)
         #expect(try client.value("CONFIG GET maxmemory-policy") == config("s3fifo"))
     }
 
@@ -99,7 +99,6 @@ struct EvictionTests {
             PeerEvictionNotice.first(of: $0)?.version
         }
         #expect(notice == old.version)
-        #expect(metric("evicted_copies_total") == 1)
         let taken = try #require(copy(new))
         #expect(taken.accepted == 1 && taken.evictionNotices.isEmpty)
         #expect(limit(of: "k") == nil)

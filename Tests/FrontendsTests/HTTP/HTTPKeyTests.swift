@@ -35,8 +35,6 @@ struct HTTPKeyTests {
         #expect(http.call("DELETE /v1/keys/" + path).status == 204)
         #expect(http.get("/v1/keys/" + path).status == 404)
         #expect(http.call("DELETE /v1/keys/" + path).status == 404)
-        let metrics = test.metrics.httpKeys
-        #expect([.written, .hit, .deleted, .miss].map { metrics[$0] } == [1, 2, 1, 2])
     }
 
     @Test(

@@ -14,7 +14,7 @@ struct HTTPSessionTests {
         let http = TestHTTPClient(TestNode())
         #expect(http.get("/livez").body == "ok\n")
         #expect(http.get("/readyz").body == "ok\n")
-        #expect(http.get("/metrics").body?.contains("\ngrepvine_http_requests_total 3\n") == true)
+        #expect(http.get("/metrics").body?.contains("\ngrepvine_ready 1\n") == true)
         let head = http.send("HEAD /livez HTTP/1.1\r\nHost: a\r\n\r\n")
         #expect(
             head.hasPrefix("HTTP/1.1 200 OK\r\n") && head.hasSuffix("content-length: 3\r\n\r\n"))

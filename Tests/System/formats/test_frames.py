@@ -114,10 +114,10 @@ def test_a_node_understands_recorded_peers(release, lone_member):
 
 @pytest.mark.latest
 def test_a_node_understands_recorded_gossip(release, lone_member):
+    assert any(datagram.startswith(b"GVGP\2".hex()) for datagram in release.datagrams), "encrypted"
     with socket.socket(type=socket.SOCK_DGRAM) as sender:
         for count, datagram in enumerate(release.datagrams, 1):
             sender.sendto(bytes.fromhex(datagram), (HOST, lone_member.rpc))
             await_count(lone_member, "gossip_received_packets_total", count)
-    assert lone_member.metrics()["gossip_decrypted_total"] > 0
     joined = [event for event in records(lone_member.log()) if event["event"] == "member-joined"]
     assert {event["member"] for event in joined} == {"n2", "n3"}

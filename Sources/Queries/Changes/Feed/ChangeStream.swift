@@ -268,7 +268,6 @@ extension ChangeStream {
             queue.append(batch, from: envelope.sender, clock: clock)
         case .closed: sources[index].unsubscribe(context)
         case .overloaded:
-            context.metrics.feed.failedSubscriptions += 1
             sources[index].fail(retryingAfter: context.timeouts.retry, context)
             // A new stream is refused, so that its reader backs off. An established one retries.
             guard sources[index].coverage == nil else { return }
@@ -388,7 +387,7 @@ extension ChangeStream {
 
     private func emit(_ event: ChangeEvent, _ context: NodeContext) {
         switch event {
-        case .change, .hit: context.metrics.feed.events += 1
+        case .change, .hit: break
         case .gap(let gap): context.metrics.feed.gaps[gap.reason, default: 0] += 1
         case .endOfExisting: hasCursor = true
         case .flush(let version):
@@ -450,9 +449,7 @@ extension ChangeStream {
             emit(event, context)
         case .candidate(let candidate):
             guard candidate.stage == .ready || candidate.stage == .dropped else { return false }
-            if candidate.stage == .dropped || isCovered(candidate) {
-                context.metrics.feed.duplicates += 1
-            } else {
+            if candidate.stage != .dropped, !isCovered(candidate) {
                 guard !isOutputFull else { return false }
                 deliver(candidate, context)
             }

@@ -98,7 +98,6 @@ package struct FeedSource {
         guard let awaitedSince,
             awaitedSince + Self.batchTimeout <= context.linkTime(of: node)
         else { return }
-        context.metrics.feed.failedSubscriptions += 1
         fail(retryingAfter: .zero, context)
     }
 

@@ -150,7 +150,6 @@ extension JournalService {
     }
 
     private mutating func deactivate(_ context: NodeContext, _ replica: LocalReplica) {
-        context.metrics.journal.earlierEntries += journal?.entries.head ?? 0
         (journal, replica.keyChanges.journal) = (nil, nil)
         context.log(.info, "journal-stopped")
     }
@@ -166,7 +165,6 @@ extension JournalService {
         guard subscriptions.count < Self.maxSubscriptions,
             message.filter.grep == nil || followers.count < Self.maxFollowers
         else {
-            context.metrics.journal.rejectedSubscriptions += 1
             return reply(.overloaded, to: id, context)
         }
         renewActivation(context, replica)
@@ -247,7 +245,6 @@ extension JournalService {
         _ message: JournalInspectMessage, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> JournalInspectReply {
-        context.metrics.journal.inspectedKeys += UInt64(message.keys.count)
         let offset = message.position.flatMap { journal?.offset(of: $0) }
         var hashes: [KeyHash] = []
         for key in message.keys {

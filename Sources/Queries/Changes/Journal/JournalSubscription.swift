@@ -75,7 +75,6 @@ package final class JournalSubscription {
         if isCoverageDue ?? true {
             (batch.coverage, sentCoverage) = (source.coverage, (source.coverage.version, now))
         }
-        if followsHole { context.metrics.journal.holes += 1 }
         context.metrics.journal.sentEntries += UInt64(batch.entries.count)
         (hasCredit, followsHole, hasReportedHead) = (false, false, batch.isAtHead)
         (nextBatch, lastActivity) = (nextBatch + 1, now)

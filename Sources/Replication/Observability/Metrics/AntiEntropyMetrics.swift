@@ -13,8 +13,6 @@ package struct AntiEntropyMetrics: Sendable {
     package var applied: UInt64 = 0
     package var sentBytes: UInt64 = 0
     package var receivedBytes: UInt64 = 0
-    package var scrubbedPartitions: UInt64 = 0
-    package var scrubMismatches: UInt64 = 0
     package var corruptRecords: UInt64 = 0
 
     package init() {}

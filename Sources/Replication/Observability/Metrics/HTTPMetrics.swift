@@ -24,7 +24,6 @@ package struct HTTPRequestRecord {
 
 /// Counters of the HTTP front end.
 package struct HTTPMetrics: Sendable {
-    package var requests: UInt64 = 0
     /// The bytes of request bodies that are held in memory.
     package var bufferedBytes = 0
     /// The number of responses by route name and status.

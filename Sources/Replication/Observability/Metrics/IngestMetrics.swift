@@ -5,9 +5,6 @@ package struct IngestMetrics: Sendable {
     package var storedDocuments: UInt64 = 0
     package var rejectedDocuments: UInt64 = 0
     package var bytes: UInt64 = 0
-    package var failedBatches: UInt64 = 0
-    package var repeatedRequests: UInt64 = 0
-    package var limitedRequests: UInt64 = 0
     package var refusedRequests: UInt64 = 0
     /// The time from accepting each batch until all of its writes were answered.
     package private(set) var durations = LatencyHistogram()

@@ -25,7 +25,6 @@ package struct ProcessMetrics: Sendable {
 
 /// Statistics of the write-ahead log files of a node with a data directory.
 package struct DiskMetrics: Sendable {
-    package var files = 0
     package var bytes = 0
     package var free = 0
     /// Size in bytes of the largest file so far. With less free space than this, creating the next
@@ -86,10 +85,6 @@ package struct NodeMetrics: Sendable {
     package var overloaded: UInt64 = 0
     package var frames: UInt64 = 0
     package var invalidFrames: UInt64 = 0
-    package var slowPeers: UInt64 = 0
-    /// Records received through repair or recovery that were discarded because this node knows them
-    /// to be evicted.
-    package var evictedCopies: UInt64 = 0
     package var recordsSynced: UInt64 = 0
     package var syncBytes: UInt64 = 0
     package var antiEntropy = AntiEntropyMetrics()
@@ -102,7 +97,6 @@ package struct NodeMetrics: Sendable {
     package var feed = FeedMetrics()
     package var ingest = IngestMetrics()
     package var http = HTTPMetrics()
-    package var httpKeys = HTTPKeyMetrics()
     package var mcp = MCPMetrics()
     /// Writes of the file that holds the node's identity and topology, and fsyncs of that file and
     /// of its directory.
@@ -112,8 +106,6 @@ package struct NodeMetrics: Sendable {
     package var disk: DiskMetrics?
     /// Cold values that were read from disk while a request waited.
     package var coldReads: UInt64 = 0
-    /// Nil unless fault injection is enabled.
-    package var chaos: ChaosCounts?
     /// Nil for a node without certificates.
     package var tls: TLSMetrics?
     /// Nil unless the node's spans are exported.

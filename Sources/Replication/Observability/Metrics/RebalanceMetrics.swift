@@ -1,6 +1,5 @@
 /// Counters of moves and topology changes since the node started.
 package struct RebalanceMetrics: Sendable {
-    package var receivedPartitions: UInt64 = 0
     /// The bytes of records sent and received, and of the fingerprints that catch-ups have sent.
     package var sentBytes: UInt64 = 0
     package var receivedBytes: UInt64 = 0
@@ -8,10 +7,6 @@ package struct RebalanceMetrics: Sendable {
     /// The value of `receivedBytes` when the latest plan began.
     package var receivedBeforePlan: UInt64 = 0
     package var retriedTransfers: UInt64 = 0
-    package var throttledRequests: UInt64 = 0
-    package var cancelledMoves: UInt64 = 0
-    package var resetPartitions: UInt64 = 0
     package var droppedRecords: UInt64 = 0
     package var reroutedRequests: UInt64 = 0
-    package var preemptedProposals: UInt64 = 0
 }

@@ -5,7 +5,6 @@ package struct TLSMetrics: Hashable, Sendable {
     /// When the first certificate of the node's chain expires, in seconds since 1970.
     package var expiry: Int64 = 0
     package var failures: UInt64 = 0
-    package var reloads: UInt64 = 0
     /// False while the files have changed and cannot be loaded.
     package var areFilesUsable = true
 

@@ -3,8 +3,6 @@ package struct TombstoneGCMetrics: Sendable {
     /// Rounds coordinated by this node that completed, and that were abandoned.
     package var completedRounds: UInt64 = 0
     package var abandonedRounds: UInt64 = 0
-    /// Completed rounds that excluded at least one owner.
-    package var partialRounds: UInt64 = 0
     /// Partitions whose old records this node dropped and copied again, because the other owners
     /// had purged tombstones without it.
     package var partitionResets: UInt64 = 0

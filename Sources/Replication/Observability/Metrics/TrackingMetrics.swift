@@ -1,7 +1,5 @@
 /// Counters of client-side caching and of the source of changes.
 package struct TrackingMetrics: Hashable, Sendable {
-    /// Keys that were invalidated for a client. An invalidation of all keys counts once.
-    package var invalidations: UInt64 = 0
     /// Keys that were invalidated because a table was full.
     package var evictions: UInt64 = 0
     /// Keys that were invalidated because their owners did not confirm them in time.

@@ -31,8 +31,6 @@ package final class SpanRecorder {
     /// The latest failed and the latest slow request, until they are logged.
     var failedRequest: OpenSpan?
     var slowRequest: OpenSpan?
-    /// The number of spans that were lost to `maxOpenSpans` or `maxFinishedSpans`.
-    package private(set) var overflows: UInt64 = 0
 
     private struct ServedID: Hashable {
         let call: CallID
@@ -68,10 +66,7 @@ package final class SpanRecorder {
         _ name: String, _ kind: GrepvineFinishedSpan.Kind, in context: TraceContext,
         parent: OpenSpan?
     ) -> OpenSpan? {
-        guard open.count < 2 * Self.maxOpenSpans else {
-            overflows += 1
-            return nil
-        }
+        guard open.count < 2 * Self.maxOpenSpans else { return nil }
         var own = context
         own.span = nextID()
         var record = SpanRecord(
@@ -106,11 +101,7 @@ package final class SpanRecorder {
                 slowRequest = span
             }
         }
-        if finished.count < Self.maxFinishedSpans {
-            finished.append(span.record)
-        } else {
-            overflows += 1
-        }
+        if finished.count < Self.maxFinishedSpans { finished.append(span.record) }
     }
 
     private func forget(_ span: OpenSpan) {

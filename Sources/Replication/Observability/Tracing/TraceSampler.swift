@@ -22,7 +22,6 @@ package struct TraceSampler {
     private var ratio = 0.0
     private var random = SeededGenerator(seed: 0)
     private var budgets: [Source: RequestBudget] = [:]
-    package private(set) var started: [Source: UInt64] = [:]
     package private(set) var limited: [Source: UInt64] = [:]
 
     /// Creates a sampler that selects nothing.
@@ -65,7 +64,6 @@ package struct TraceSampler {
             limited[source, default: 0] += 1
             return false
         }
-        started[source, default: 0] += 1
         return true
     }
 }

@@ -104,9 +104,7 @@ package struct AntiEntropy {
         _ partition: Partition, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let outcome = replica.scrub(partition)
-        context.metrics.antiEntropy.scrubbedPartitions += 1
         context.metrics.antiEntropy.corruptRecords += UInt64(outcome.corrupt)
-        if outcome.isMiscounted { context.metrics.antiEntropy.scrubMismatches += 1 }
         guard outcome.isMiscounted || outcome.corrupt > 0 else { return }
         context.log(
             .error, "scrub-mismatch",
@@ -1249,12 +1247,6 @@ extension AntiEntropy {
         if peerStates.values.contains(where: { $0.differing.contains(partition) }) {
             report.differing += 1
         }
-    }
-
-    /// For each replicated partition, the time since it last matched all other owners; nil if it
-    /// never has.
-    package func inSyncAges(_ context: NodeContext) -> [Duration?] {
-        sharedPartitions(context).map { age(of: $0, context) { $0.inSyncAt } }
     }
 
     /// Counts the partitions in which this node may hold a value that another owner had replaced

@@ -513,7 +513,6 @@ extension ReplicaRecovery {
         else { return }
         replica.reset(partition, upTo: limit)
         context.markDirty(partition)
-        context.metrics.rebalance.resetPartitions += 1
         context.warn("partitions-reset", ["reason": "several owners restarted together"])
     }
 
@@ -686,7 +685,6 @@ extension ReplicaRecovery {
             else { continue }
             if missing.isEmpty {
                 replica.moves.finishCatchUp(of: partition, clock: context.clock.latest)
-                context.metrics.rebalance.receivedPartitions += 1
             }
             // The sources are read in turn, so that the second sends only what the first lacked.
             guard let source = missing.first else { continue }
@@ -764,7 +762,6 @@ extension ReplicaRecovery {
             let readyAt = moves.pacer.readyAt(context)
             guard isUrgent || readyAt <= context.now.instant else {
                 moves.resumeAt = min(moves.resumeAt, readyAt)
-                context.metrics.rebalance.throttledRequests += 1
                 return
             }
             var pull = moves.throttled.remove(at: index)

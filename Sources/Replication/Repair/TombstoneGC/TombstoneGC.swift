@@ -332,7 +332,6 @@ extension TombstoneGC {
         _ replica: LocalReplica
     ) {
         context.metrics.tombstoneGC.completedRounds += 1
-        if !round.limit.isFullRoundLimit { context.metrics.tombstoneGC.partialRounds += 1 }
         let message = HorizonStableMessage(partition, round.limit)
         for owner in round.participants where owner != context.id {
             _ = context.send(message, context.nextID(), to: owner)

@@ -72,9 +72,9 @@ struct JournalActivationTests {
     func linkDown() {
         let reader = JournalReader()
         reader.subscribe()
-        #expect(reader.owner.samples["journal_subscriptions"] == "1")
+        #expect(reader.owner.node.pendingWork.journalSubscriptions == 1)
         reader.owner.node.handle(.linkDown(reader.cluster.nodes[2].node.id), at: reader.owner.now)
-        #expect(reader.owner.samples["journal_subscriptions"] == "0")
+        #expect(reader.owner.node.pendingWork.journalSubscriptions == 0)
     }
 
     @Test("recovery is not journaled, and raises the floor")
@@ -91,7 +91,7 @@ struct JournalActivationTests {
         #expect(interval(of: "a", on: owner) == nil)
         _ = cluster.exchange()
         #expect(cluster.value(of: "a", at: 0) == "v")
-        #expect(owner.samples["journal_entries_total"] == "0")
+        #expect(owner.node.journalService.journal?.entries.head == 0)
         #expect(interval(of: "a", on: owner)?.floor ?? .start >= owner.now.instant)
         #expect(interval(of: "b", on: owner)?.floor == floor && floor < owner.now.instant)
     }

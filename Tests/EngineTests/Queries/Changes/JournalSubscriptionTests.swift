@@ -194,7 +194,7 @@ struct JournalSubscriptionTests {
         reader.write("a")
         reader.advance(.milliseconds(5))
         #expect(reader.batches[1]?.last?.status == .invalid)
-        #expect(reader.owner.samples["journal_subscriptions"] == "0")
+        #expect(reader.owner.node.pendingWork.journalSubscriptions == 0)
     }
 
     @Test("duplicate messages produce no second batch, and an idle subscription is closed")
@@ -219,12 +219,12 @@ struct JournalSubscriptionTests {
         reader.write("a")
         reader.append(66_000)
         reader.write("b")
-        let bytes = reader.owner.samples["journal_bytes"]
+        let bytes = reader.owner.node.journalService.journal?.entries.bytes
         let recent = JournalPosition(journal: start.journal, offset: 66_000)
         #expect(reader.inspect(["a", "b"], from: recent).map(\.isUnread) == [false, true])
-        #expect(reader.owner.samples["journal_bytes"] == bytes)
+        #expect(reader.owner.node.journalService.journal?.entries.bytes == bytes)
         #expect(reader.inspect(["a", "b"], from: start).map(\.isUnread) == [true, true])
-        #expect(reader.owner.samples["journal_bytes"] != bytes)
+        #expect(reader.owner.node.journalService.journal?.entries.bytes != bytes)
     }
 
     @Test("an inspection reports unread entries, and has a floor only for a known position")

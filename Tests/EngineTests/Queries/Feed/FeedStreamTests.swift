@@ -189,6 +189,6 @@ struct FeedStreamTests {
         #expect(feed.nodes[0].samples["feed_streams"] == "2")
         feed.run(for: .milliseconds(700))
         #expect(feed.nodes[0].samples["feed_streams"] == "0")
-        #expect(feed.nodes[1].samples["journal_subscriptions"] == "0")
+        #expect(feed.nodes[1].node.pendingWork.journalSubscriptions == 0)
     }
 }

@@ -34,7 +34,7 @@ struct TombstoneGCTests {
         test.advance(.seconds(200))
         #expect(tombstones == 0)
         #expect(metric("tombstones") == "0")
-        #expect(metric("tombstone_gc_purged_total") == "40")
+        #expect(test.metrics.tombstoneGC.purged == 40)
         #expect(metric("tombstone_gc_lag_seconds") == "0")
         #expect(
             test.metrics.tombstoneGC.completedRounds > 0

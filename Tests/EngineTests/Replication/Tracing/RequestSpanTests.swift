@@ -101,7 +101,6 @@ struct RequestSpanTests {
         let roots = test.takeSpans().filter { $0.value.parentSpanID == nil }
         #expect(roots.map(\.value.name).sorted() == ["PING", "SELECT", "SET", "SET"])
         let text = PrometheusRenderer.text(test.nodes[0].node)
-        #expect(text.contains("grepvine_traces_total{source=\"sampled\"} 4\n"))
         #expect(text.contains("grepvine_traces_limited_total{source=\"sampled\"} 3\n"))
     }
 
