@@ -225,12 +225,12 @@ struct SettingTests {
         #expect(refused.code == .failure)
         #expect(refused.errors.contains("must be at most half of --gossip-probe-interval (1s)"))
         let shown = await ToolRun(
-            ["config", "show", "--gossip-preset", "wan", "--gossip-peers", "7"])
+            ["config", "show", "--gossip-preset", "wan", "--gossip-health-limit", "7"])
         #expect(shown.output.contains("gossip.probe_interval"))
         let lines = shown.output.split(separator: "\n").map {
             $0.split(separator: " ").map(String.init)
         }
-        #expect(lines.contains { $0.starts(with: ["gossip.peers", "7", "flag"]) })
+        #expect(lines.contains { $0.starts(with: ["gossip.health_limit", "7", "flag"]) })
         #expect(lines.contains { $0.starts(with: ["gossip.probe_interval", "5s", "default"]) })
     }
 

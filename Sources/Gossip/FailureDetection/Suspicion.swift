@@ -26,9 +26,9 @@ package struct Suspicion: Hashable, Sendable {
         self.accusers = []
         usesConfirmations = configuration.lifeguard.contains(.suspicion)
         expectedConfirmations =
-            usesConfirmations ? max(0, min(configuration.confirmations, members - 2)) : 0
+            usesConfirmations ? max(0, min(GossipConfiguration.confirmations, members - 2)) : 0
         minTimeout = configuration.minSuspicionTimeout(members: members)
-        maxTimeout = minTimeout * configuration.maxSuspicionMultiplier
+        maxTimeout = minTimeout * GossipConfiguration.maxSuspicionMultiplier
         for accuser in accusers { confirm(by: accuser) }
     }
 

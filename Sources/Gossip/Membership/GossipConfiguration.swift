@@ -7,14 +7,14 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// `probeInterval`, so that the indirect probe has at least as much time.
     package var probeTimeout: Duration
     /// The number of members that are asked to probe a target indirectly (k in SWIM).
-    package var indirectProbes = 3
+    package static let indirectProbes = 3
     /// The minimum suspicion timeout in probe intervals, before scaling by max(1, log10 n) for n
     /// live members.
     package var suspicionMultiplier = 4
     /// The maximum suspicion timeout as a multiple of the minimum.
-    package var maxSuspicionMultiplier = 6
+    package static let maxSuspicionMultiplier = 6
     /// The number of independent confirmations that reduce the suspicion timeout to its minimum.
-    package var confirmations = 2
+    package static let confirmations = 2
     /// The largest factor by which an unhealthy node multiplies its probe interval and timeout.
     package var maxLocalHealthMultiplier = 8
     /// The enabled Lifeguard extensions. Only experiments disable any.
@@ -24,7 +24,7 @@ package struct GossipConfiguration: Hashable, Sendable {
     package var gossipFanout = 3
     /// Scales retransmission: each node sends an update `retransmitMultiplier` × ceil(log10(n + 1))
     /// times, for n live members.
-    package var retransmitMultiplier = 4
+    package static let retransmitMultiplier = 4
     /// The maximum UDP payload in bytes, chosen to fit one Ethernet frame.
     package var maxPacketSize = 1400
     /// The initial retry delay for a seed that has not replied. The delay doubles up to
@@ -89,7 +89,7 @@ extension GossipConfiguration {
             digits += 1
             power *= 10
         }
-        return retransmitMultiplier * digits
+        return Self.retransmitMultiplier * digits
     }
 
     /// Returns the minimum suspicion timeout in a cluster of `members` live members.

@@ -521,7 +521,7 @@ package struct Membership: Sendable {
     /// probe.
     private mutating func sendIndirectProbes(now: Instant, into effects: inout [GossipEffect]) {
         for probe in probing.takeDueForIndirect(by: now) {
-            let intermediaries = randomPeers(configuration.indirectProbes) {
+            let intermediaries = randomPeers(GossipConfiguration.indirectProbes) {
                 $0.liveness == .alive && $0.id != probe.target
             }
             for intermediary in intermediaries {

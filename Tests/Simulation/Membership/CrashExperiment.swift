@@ -81,7 +81,8 @@ package struct CrashExperiment {
     /// − 1 probe intervals for a single prober is too loose to be useful.
     private var bound: Duration {
         let lan = GossipConfiguration.lan
-        let rounds = lan.retransmitLimit(members: nodes) / lan.retransmitMultiplier * 4
+        let rounds =
+            lan.retransmitLimit(members: nodes) / GossipConfiguration.retransmitMultiplier * 4
         return expectedFirst + lan.minSuspicionTimeout(members: nodes) + lan.gossipInterval * rounds
     }
 
