@@ -77,23 +77,15 @@ extension ConsumerGroup {
 
     private static let space = UInt8(ascii: " ")
 
-    /// Decodes a group. In the older format, the text also has one line per pending entry.
+    /// Decodes a group without its pending entries.
     init?(_ text: [UInt8]) {
         let elements = CollectionTextCodec.decode(text)
         let ids = (elements.first?.value ?? []).split(separator: Self.space).map { StreamID($0) }
         guard let first = elements.first, let lastDeliveredID = ids.first ?? nil else { return nil }
         self.init(name: first.name, lastDeliveredID: lastDeliveredID)
         if ids.count > 1 { pending.lastChunkedID = ids[1] ?? .lowest }
-        var entries: [PendingEntry] = []
-        for element in elements.dropFirst() {
-            if element.name.first == UInt8(ascii: "@") {
-                consumers.append(Self.consumer(element))
-            } else if let entry = PendingEntry(element) {
-                entries.append(entry)
-            }
-        }
-        pending.lines = entries.flatMap(\.line)
-        count(added: entries, removed: [])
+        consumers = elements.dropFirst().filter { $0.name.first == UInt8(ascii: "@") }
+            .map(Self.consumer)
     }
 
     private static func consumer(_ element: CollectionElement) -> Consumer {

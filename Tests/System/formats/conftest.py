@@ -10,12 +10,9 @@ from .observations import FIXTURES
 
 
 def pytest_generate_tests(metafunc):
-    """Runs a test for each recording. A test marked `published` leaves out 0.1.0, and one marked
-    `latest` all but the newest release.
-    """
+    """Runs a test for each recording, or only for the newest if it is marked `latest`."""
     if "release" in metafunc.fixturenames:
-        omitted = {"0.1.0"} if metafunc.definition.get_closest_marker("published") else set()
-        names = sorted({path.name for path in FIXTURES.iterdir()} - omitted,
+        names = sorted((path.name for path in FIXTURES.iterdir()),
                        key=lambda name: list(map(int, name.split("."))))
         names = names[-1:] if metafunc.definition.get_closest_marker("latest") else names
         metafunc.parametrize("release", names, indirect=True, scope="session")

@@ -72,7 +72,6 @@ def test_an_export_is_imported(release, new_cluster):
     assert_has_keys(node, release)
 
 
-@pytest.mark.published
 def test_feed_cursors_and_session_tokens_are_accepted(release, resume):
     [node] = resume("stopped")
     # The journal is in memory, so the feed must report that it lost the write after the cursor.
@@ -83,7 +82,6 @@ def test_feed_cursors_and_session_tokens_are_accepted(release, resume):
     assert node.get(**read) == "value"
 
 
-@pytest.mark.published
 def test_version_lists_the_recorded_formats(release):
     current = json.loads(require(BINARY, "version", "--json"))
     for field in "protocol_versions", "disk_formats", "backup_formats":

@@ -10,8 +10,6 @@ from harness import HOST, Connection, wait_until
 from .frames import REJECTED, REQUEST, RESPONSE, WELCOME, Frame, Link
 from .observations import records, replies
 
-pytestmark = pytest.mark.published
-
 # The tags of responses, and the opcodes of the requests that continue or cancel a stream.
 GREP_BATCH, TOPOLOGY, FAILURE, FEED_BATCH = 3, 4, 8, 21
 STREAM_OPCODES = 6, 7, 27, 28

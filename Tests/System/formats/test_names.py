@@ -1,11 +1,8 @@
 """The flags, settings, metrics, HTTP routes and JSON members of every release."""
 
-import pytest
-
 from .observations import FIXTURES, names
 
 
-@pytest.mark.published
 def test_no_name_has_disappeared(release, new_cluster):
     recorded = set()
     for line in (FIXTURES / release.name / "names.txt").read_text().splitlines():
