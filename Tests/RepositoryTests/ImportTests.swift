@@ -60,7 +60,8 @@ enum ImportGraph {
 
     static func violations(in file: SwiftFile) -> [Violation] {
         let parts = file.path.split(separator: "/")
-        guard parts.count > 2, parts[0] == "Sources" else { return [] }
+        let folders = ["Sources/", "Tests/Simulation/", "Tests/grepvine-sim/"]
+        guard parts.count > 2, folders.contains(where: file.path.hasPrefix) else { return [] }
         guard let modules = allowed[String(parts[1])] else {
             return [
                 Violation(path: file.path, line: 1, reason: "the folder is not in the import graph")
@@ -110,7 +111,8 @@ struct ImportTests {
         ])
     func findsPlanted(_ folder: String, _ module: String) {
         let text = "package import \(module)\n"
-        let file = SwiftFile(TextFile(path: "Sources/\(folder)/Planted.swift", text: text))
+        let root = folder == "Simulation" ? "Tests" : "Sources"
+        let file = SwiftFile(TextFile(path: "\(root)/\(folder)/Planted.swift", text: text))
         #expect(ImportGraph.violations(in: file).count == 1)
     }
 }
