@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// One request on its way from the parsed head to the complete response.
@@ -66,8 +67,11 @@ final class HTTPExchange {
     func start(_ route: HTTPRoute, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
-        if case .operation(let operation) = route.permission {
-            try call.authorize(operation, node)
+        switch route.permission {
+        case .open: break
+        case .operation(let operation): try call.authorize(operation, node)
+        case .checkedByHandler:
+            invariant(call.caller.isAuthenticated, rule: "U1", "a handler starts before a login")
         }
         call.parameters = try route.query(of: call.request)
         try route.checkPreconditions(of: call.request)

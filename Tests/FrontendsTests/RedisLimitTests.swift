@@ -54,6 +54,18 @@ struct RedisLimitTests {
         #expect(client.run("SET a 1", "SELECT 0", "EXISTS a").hasSuffix(":0\r\n"))
     }
 
+    @Test("a command that waits for the reply queue keeps its database, as do those behind it")
+    func waitingPrefixedCommand() {
+        let lines = [
+            ["SET", "a", "0"], ["SELECT", "1"], ["SET", "a", "1"],
+            ["EXISTS"] + Array(repeating: "a", count: 3000), ["GET", "a"], ["SELECT", "0"],
+            ["GET", "a"],
+        ]
+        var replies = client.send(lines.flatMap(TestRedisClient.command))
+        for _ in 0..<100 where client.unread > 0 { replies += client.proceed() }
+        #expect(replies == "+OK\r\n+OK\r\n+OK\r\n:3000\r\n$1\r\n1\r\n+OK\r\n$1\r\n0\r\n")
+    }
+
     @Test("a command that repeats an element cannot build a reply of any size")
     func repeatedElement() {
         let large = String(repeating: "x", count: 100_000)

@@ -23,15 +23,6 @@ struct ClientState {
     var multiState: MultiState?
     var watched: WatchState?
 
-    /// Whether even GET and SET must be dispatched through the command table.
-    var needsGeneralPath: Bool {
-        multiState != nil || isSubscribed || tracking != nil || database > 0
-    }
-
-    /// True for a subscribed RESP2 client. It cannot distinguish messages from replies, so most
-    /// commands are rejected.
-    var isInSubscribedMode: Bool { isSubscribed && version == .two }
-
     /// Returns true if `text` has only printable ASCII and no spaces, which separate the fields of
     /// CLIENT LIST.
     static func isValidName(_ text: String) -> Bool {
@@ -61,14 +52,4 @@ struct WatchState {
     var bytes = 0
     /// Versions received so far, in the order of `keys`. See `GrepvineVersion.watched(hasValue:)`.
     var versions: [GrepvineVersion] = []
-}
-
-/// Selects the commands whose replies are suppressed (CLIENT REPLY).
-enum ReplySuppression {
-    case none
-    /// CLIENT REPLY SKIP. `isNew` is true while that command itself is still executing.
-    case nextCommand(isNew: Bool)
-    case allCommands
-
-    var isNone: Bool { if case .none = self { true } else { false } }
 }

@@ -33,6 +33,8 @@ struct DeferredCommands {
     var running: UInt64? { submitted > 0 ? commands.first?.number : nil }
 
     mutating func append(_ work: Work, number: UInt64, size: Int) {
+        invariant(
+            number > commands.last?.number ?? 0 || isEmpty, "command \(number) is out of order")
         commands.append((number, work, size))
         bytes += size
         if case .transaction = work { hasTransactions = true }
@@ -83,6 +85,7 @@ struct DeferredCommands {
         bytes -= commands.prefix(count).reduce(0) { $0 + $1.size }
         commands.removeFirst(count)
         if commands.isEmpty { (commands, hasTransactions) = ([], false) }
+        invariant(!isEmpty || bytes == 0, rule: "W6", "no deferred command holds \(bytes) bytes")
         return numbers
     }
 }

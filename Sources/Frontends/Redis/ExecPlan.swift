@@ -89,32 +89,31 @@ extension RedisConnection {
         -> Bool
     {
         guard case .atomic(.array(let replies), _) = response,
-            let (plan, isSuppressed) = queue.pendingExec(number)
+            let part = queue.waiting(number), case .exec(let plan) = part.format
         else { return false }
         // The replies to later commands may be in the queue already.
-        guard barrierRequest == number || number &+ 1 == queue.nextNumber else {
+        guard queue.barrier == number || number &+ 1 == queue.nextNumber else {
             var array = IOBuffer()
             array.appendArrayHeader(plan.steps.count)
             for (step, reply) in zip(plan.steps, replies) {
                 record(step, node: node)
                 encoder.append(reply, to: step, state.version, &array)
             }
-            _ = queue.receive(.bytes(array.bytes), size: array.count, number)
-            flush(&output, node: node)
+            complete(
+                number, with: .bytes(array.bytes), size: array.count, node: node, output: &output)
             return true
         }
         // The array goes to the end of the queue, behind any messages that have arrived meanwhile.
-        _ = queue.receive(.bytes([]), number)
-        flush(&output, node: node)
-        if isSuppressed {
+        complete(number, with: .bytes([]), node: node, output: &output)
+        if part.isSuppressed {
             var discarded = IOBuffer()
-            queue.isSuppressed = true
+            queue.beginSuppressing()
             finishExec(plan, replies: replies, node: node, output: &discarded)
-            queue.isSuppressed = false
+            queue.endSuppressing()
         } else {
             finishExec(plan, replies: replies, node: node, output: &output)
         }
-        if !queue.isEmpty { barrierRequest = number }
+        if !queue.isEmpty { queue.setBarrier(at: number) }
         flush(&output, node: node)
         return true
     }
@@ -137,7 +136,7 @@ extension RedisConnection {
             } else if let position = step.position, !step.usesHandler {
                 let (encoder, version) = (encoder, state.version)
                 reply(&output) { encoder.append(replies[position], to: step, version, &$0) }
-            } else if step.position == nil, let error = refusal(ofDeferred: step, node: node) {
+            } else if step.position == nil, let error = gate.refusal(ofDeferred: step, node: node) {
                 reply(error: error, &output)
             } else if step.spec.definition.isScript {
                 let message =
@@ -166,15 +165,13 @@ extension RedisConnection {
 
     /// Calls `body` with a queued command in the form that handlers take.
     private static func withArguments(_ command: [[UInt8]], _ body: (RESPArguments) -> Void) {
-        var buffer = IOBuffer()
-        buffer.appendCommand(command)
-        var decoder = RESPCommandDecoder(limits: RESPLimits(maxBulkLength: buffer.count))
-        guard case .command(let parsed) = decoder.next(buffer.readable, keepingEarlier: false)
-        else {
-            preconditionFailure("a queued command of \(buffer.count) bytes cannot be parsed")
+        var end: UInt32 = 0
+        let ranges = command.map { argument -> RESPArgumentRange in
+            defer { end += UInt32(argument.count) }
+            return RESPArgumentRange(offset: end, count: UInt32(argument.count))
         }
-        body(decoder.arguments(of: parsed))
-        buffer.removeAll()
-        decoder.reset()
+        Array(command.joined()).withUnsafeBytes { bytes in
+            ranges.withUnsafeBufferPointer { body(RESPArguments(of: bytes.baseAddress!, $0)) }
+        }
     }
 }

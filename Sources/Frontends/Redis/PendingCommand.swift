@@ -15,8 +15,8 @@ struct PendingCommand {
         case delete
         /// Reads the key's current version for WATCH.
         case watch
-        /// Runs an atomic command on the key at argument index `key`.
-        case atomic(AtomicCommand, key: Int)
+        /// Runs an atomic command on the first argument.
+        case atomic(AtomicCommand)
         /// Runs a transaction over several keys.
         case transaction(Transaction)
         /// Scans the keyspace of the cluster.
@@ -46,10 +46,6 @@ struct PendingCommand {
     var firstRequestNumber: UInt64 = 0
     /// True once a request has failed. The remaining requests are then not sent.
     private(set) var hasFailed = false
-    /// Positions of the arguments in the input buffer. Saved, with `length`, when the command has
-    /// to wait.
-    var argumentRanges: [RESPArgumentRange] = []
-    var length = 0
     /// The timer of a command that has to wait, until its last request is in the queue.
     var timer: CommandLatencyTimer?
 

@@ -10,10 +10,11 @@ extension RedisConnection {
     /// command is not traced after all.
     @inline(never)
     func beginSpan(of parsed: ParsedCommand, node: Node) -> Bool {
-        guard !needsDatabasePrefix(parsed), node.context.selectSample() else { return false }
+        guard node.context.selectSample() else { return false }
         // A command that is queued for EXEC belongs to the span of EXEC.
-        guard caller.isAuthenticated, let spec = RESPCommandSpec.named(batch[parsed.command, 0]),
-            state.multiState == nil || spec.traits.contains(.notQueued)
+        guard gate.caller.isAuthenticated,
+            let spec = RESPCommandSpec.named(parser[parsed.command, 0]),
+            !gate.queues(spec)
         else { return false }
         let name = spec.name.uppercased()
         guard
@@ -25,16 +26,6 @@ extension RedisConnection {
         tracedCommands.append(span)
         node.context.enter(span)
         return true
-    }
-
-    /// Returns whether the command will be rewritten for its database, and then parsed again.
-    private func needsDatabasePrefix(_ parsed: ParsedCommand) -> Bool {
-        guard state.multiState?.database ?? state.database > 0, !prefixedCommand.isNext,
-            let spec = RESPCommandSpec.named(batch[parsed.command, 0]),
-            spec.accepts(arguments: parsed.command.count)
-        else { return false }
-        let arguments = batch.arguments(of: parsed.command).map { Array($0) }
-        return !spec.definition.prefixedPositions(in: arguments).isEmpty
     }
 
     /// Leaves the span of the command that has just been executed.

@@ -72,8 +72,7 @@ extension RedisConnection {
     /// Writes the invalidations for the writes whose replies have been written, so that no later
     /// command of a pipeline delays them.
     func appendOwnInvalidations(to output: inout IOBuffer) {
-        let next = queue.nextNumber &- UInt64(queue.count)
-        let numbers = (ownWrites.finished.keys.filter { $0 < next }).sorted()
+        let numbers = (ownWrites.finished.keys.filter { $0 < queue.headNumber }).sorted()
         let keys = numbers.compactMap { ownWrites.finished.removeValue(forKey: $0) }
         if !keys.isEmpty { append(.keys(keys, isRedirected: false), to: &output) }
     }

@@ -10,11 +10,10 @@ package import GrepvineTransport
 /// The server side of one Redis client connection. It does no I/O: it parses an input buffer, calls
 /// the node and fills an output buffer.
 ///
-/// The connection applies back-pressure and keeps replies in order. Apart from the fast path for
-/// GET and SET, commands are implemented in `Commands/` and see only a `RedisCommandContext`.
-///
-/// Commands are parsed in batches, so that their keys can be prefetched before they execute. A
-/// command that needs no other node is replied to immediately.
+/// A command passes the `CommandParser` and the `AdmissionGate`, takes one of two routes to the
+/// node, and has its reply ordered by the `ReplyQueue`. The fast route serves common commands on
+/// one key. The general route calls a handler in `Commands/`, which sees only a
+/// `RedisCommandContext`. The connection joins these parts and applies back-pressure.
 package final class RedisConnection {
     package let id: UInt64
     let address: String
@@ -22,45 +21,28 @@ package final class RedisConnection {
     package var origin: ConnectionOrigin
     /// The address of this node that the client connected to; nil if unknown.
     package var localAddress: GrepvineAddress?
-    /// The connection's user and its rights. It has none until the first input arrives.
-    package var caller: Caller
-    var hasCaller = false
-    var pendingLogin: PendingLogin?
+    private(set) var parser = CommandParser()
+    var gate: AdmissionGate
+    var queue = ReplyQueue()
     private let started: Instant
     /// Command statistics, shared by all Redis clients of the node.
     let commandStats: CommandMonitoring
     /// Index in `RESPCommandSpec.table` of the most recent command, for CLIENT LIST.
     private var lastCommand = 0
-    var state = ClientState() { didSet { updateDispatchPath() } }
-    var queue = ReplyQueue()
-    /// The command at the head of the input, if some of its requests have not been sent yet.
-    var pendingCommand: PendingCommand?
-    /// Selects the commands whose replies are suppressed (CLIENT REPLY).
-    var replySuppression = ReplySuppression.none {
-        didSet {
-            updateDispatchPath()
-            queue.isSuppressed = queue.isSuppressed && !replySuppression.isNone
-        }
-    }
-    /// True if the client's state rules out the fast path for GET and SET.
-    private var needsGeneralPath: Bool
-    private let allowsFastPath: Bool
-    /// The number of a request that must complete before any later command starts.
-    var barrierRequest: UInt64?
+    var state = ClientState() { didSet { gate.adopt(state) } }
+    /// The command that the parser holds, because some of its requests have not been sent yet.
+    private(set) var pendingCommand: PendingCommand?
     /// Whether `ClientReplies.holdChunkedReads` has been called for this connection.
     private var holdsChunkedReads = false
     private(set) var deferred = DeferredCommands()
     /// Scripts and transactions in flight, by request number.
     var transactions: [UInt64: Transaction] = [:]
     /// The keys that each running scan has collected, by request number.
-    var keyCollectors: [UInt64: KeyCollector] = [:]
+    private var keyCollectors: [UInt64: KeyCollector] = [:]
     var databaseFlush: DatabaseFlush?
-    var prefixedCommand = PrefixedCommand()
-    /// The partial result of the oldest command, if only some of its keys have completed.
-    private var multiKeyResult = MultiKeyResult()
     /// True if the node had no capacity or no time for the next request. The caller must call
     /// `receive` again when it has both.
-    package internal(set) var isThrottled = false
+    package private(set) var isThrottled = false
     /// Tracks the cold values that must be loaded from disk before the next commands run.
     package var coldValueWait = ColdValueWait()
     /// Total size of the buffered GREP replies in bytes.
@@ -68,24 +50,21 @@ package final class RedisConnection {
     /// When input was last processed. TTLs in replies are relative to this time.
     private var lastInputTime: MonotonicAndWallTime
     /// The node's limit on the size of one reply, in bytes.
-    var maxReplySize = Int.max
+    private(set) var maxReplySize = Int.max
     /// The start time of the commands that are being executed.
-    var readTime = Instant.start
+    private var readTime = Instant.start
     package var answered = AnsweredRequests(.redis) {
         RESPCommandSpec.table[$0].name
     }
     /// When input or a response from the node was last processed.
-    var lastActivityTime: MonotonicAndWallTime
+    private var lastActivityTime: MonotonicAndWallTime
     package internal(set) var isClosing = false
 
-    var batch = CommandBatch()
     /// Hashes of the next keys of the read command that is being submitted.
     private var readKeys: [RecordStore.Prefetch] = []
     var ownWrites = OwnWrites()
     /// Whether the client has cached a key of another database under its prefixed name.
     var usesStoredNames = false
-    /// Encoded push messages that wait for the end of a reply.
-    var deferredPushes: [UInt8] = []
     /// The spans of the commands that have no reply yet, oldest first.
     var tracedCommands: [OpenSpan] = []
     /// Buffer for encoding a reply that must be queued behind earlier ones.
@@ -99,9 +78,9 @@ package final class RedisConnection {
         self.address = address
         origin = ConnectionOrigin(address: address)
         self.commandStats = commandStats
-        caller = Caller(origin: ConnectionOrigin(address: address), session: id)
+        gate = AdmissionGate(
+            ConnectionOrigin(address: address), session: id, allowsFastPath: limits.allowsFastPath)
         started = now.instant
-        (allowsFastPath, needsGeneralPath) = (limits.allowsFastPath, !limits.allowsFastPath)
         (lastInputTime, lastActivityTime) = (now, now)
     }
 
@@ -111,20 +90,19 @@ package final class RedisConnection {
     }
 
     private var acceptsCommands: Bool {
-        !isClosing && !isThrottled && queue.hasCapacity && !isWaitingForBarrier
+        !isClosing && !isThrottled && queue.hasCapacity && queue.barrier == nil
             && !coldValueWait.isWaiting
             && (pendingCommand?.waitsForEarlierCommands != true || queue.isEmpty)
     }
 
-    /// True while a command that must complete before any later command starts is waiting for its
-    /// reply.
-    private var isWaitingForBarrier: Bool { barrierRequest != nil && !queue.isEmpty }
+    /// The ID of the request whose part joins the queue next.
+    var nextRequest: RequestID { RequestID(session: id, number: queue.nextNumber) }
 
     /// True if the client is blocked in a command such as BLPOP.
-    package var isBlocked: Bool { barrierRequest.flatMap { transactions[$0]?.blockTimeout } != nil }
+    package var isBlocked: Bool { queue.barrier.flatMap { transactions[$0]?.blockTimeout } != nil }
 
     /// True while later commands wait for one that may take long: a blocking command or a GREP.
-    package var isInLongCommand: Bool { isBlocked || isWaitingForBarrier && waitsForGrep }
+    package var isInLongCommand: Bool { isBlocked || queue.barrier != nil && waitsForGrep }
 
     package var isIdle: Bool { queue.isEmpty && pendingCommand == nil && !coldValueWait.isWaiting }
 
@@ -138,6 +116,8 @@ package final class RedisConnection {
     /// Maximum input size in bytes that `prepare` parses ahead of time. Longer input is a pipeline
     /// or a large value.
     private static let maxPreparedInput = 512
+    /// A client that has not logged in is disconnected once this many bytes of replies are unsent.
+    private static let maxOutputBeforeLogin = 64 << 10
 
     /// Parses a short input ahead of time and adds its key to `prefetches`, so that the caller can
     /// prefetch for many connections at once. `receive` must be called before the input changes.
@@ -149,12 +129,10 @@ package final class RedisConnection {
         into prefetches: inout [RecordStore.Prefetch]
     ) -> Bool {
         guard input.count <= Self.maxPreparedInput, acceptsCommands, deferred.isEmpty,
-            caller.isAuthenticated,
-            !output.isBacklogged,
-            pendingCommand == nil, !batch.isSkipping
+            gate.caller.isAuthenticated, !output.isBacklogged
         else { return false }
-        batch.prepare(input.readable, readLevel: state.readLevel, node, into: &prefetches)
-        return true
+        return parser.prepare(
+            input, database: gate.database, readLevel: state.readLevel, node, into: &prefetches)
     }
 
     /// Executes complete commands from `input` until none is left or back-pressure applies.
@@ -164,149 +142,107 @@ package final class RedisConnection {
         if maxReplySize == .max { maxReplySize = node.context.limits.maxReplySize }
         readTime = coldValueWait.readTime(now: node.now.instant)
         (isThrottled, queue.maxBytes) = (false, 8 * output.highWaterMark)
-        if !hasCaller { openCaller(node: node) }
+        if !gate.hasCaller { openCaller(node: node) }
         repeat {
             executeCommands(&input, node: node, output: &output)
         } while !deferred.isEmpty && startDeferredCommands(node: node, output: output)
+        parser.discardPrepared()
     }
 
     private func executeCommands(_ input: inout IOBuffer, node: Node, output: inout IOBuffer) {
         guard resumePendingCommand(&input, node: node, output: &output) else { return }
-        var ahead = batch.takePrepared(if: acceptsCommands && !output.isBacklogged)
         var batches = 0
         while acceptsCommands, !output.isBacklogged {
-            // An inline command cannot be parsed twice.
+            // An inline command cannot be parsed twice, so it never waits.
             if !deferred.isEmpty, input.readable.first != UInt8(ascii: "*") { return }
-            if output.count >= Self.maxOutputBeforeLogin, !caller.isAuthenticated {
+            if output.count >= Self.maxOutputBeforeLogin, !gate.caller.isAuthenticated {
                 isClosing = true
                 return
             }
-            if ahead == nil, !skipRejectedCommand(&input, &output) { return }
-            let parsedBatch =
-                ahead
-                ?? batch.parse(
-                    input.readable, isAuthenticated: caller.isAuthenticated,
-                    readLevel: state.readLevel, node)
-            ahead = nil
-            if node.replica.store.hasColdValues, startColdValueWait(input.readable.first, node) {
-                return
+            let database = gate.database
+            let batch = parser.nextBatch(
+                &input, isAuthenticated: gate.caller.isAuthenticated, database: database,
+                readLevel: state.readLevel, node)
+            if node.replica.store.hasColdValues, input.readable.first == UInt8(ascii: "*"),
+                startColdValueWait(node)
+            {
+                return parser.stop(after: 0, &input)
             }
-            var consumed = 0
-            for (position, parsed) in batch.commands.enumerated()
-            where !isClosing && !output.isBacklogged {
-                guard deferred.isEmpty || mayFollowDeferredCommands(parsed) else { break }
-                if parsed.kind != .get, parsed.kind != .set {
-                    node.isBatching =
-                        position + 1 < batch.commands.count
-                        ? batch.commands[position + 1].hash == parsed.hash
-                        : !parsedBatch.isExhausted
-                }
-                let isTraced =
-                    node.context.advanceSampleCountdown() && beginSpan(of: parsed, node: node)
-                execute(parsed, node: node, output: &output)
-                if isTraced { leaveSpan(node: node) }
-                if pendingCommand != nil {
-                    // The command must be at the head of the input, also after empty lines.
-                    consumed = parsed.end - parsed.command.length
-                    break
-                }
-                consumed = parsed.end
-                if prefixedCommand.encoded != nil || isWaitingForBarrier { break }
-            }
+            let count = execute(batch, in: database, node: node, output: &output)
+            if pendingCommand != nil { return parser.hold(count, &input) }
             // An error in the input may close the connection, so it waits for deferred commands.
-            let isBatchDone =
-                isClosing
-                || consumed == batch.commands.last?.end ?? 0
-                    && (deferred.isEmpty || parsedBatch.isValid)
-            batch.finish()
-            if let command = prefixedCommand.encoded {
-                prefixedCommand.encoded = nil
-                // The command counts towards sampling when it is executed with its prefix.
-                node.context.sampler.countdown &+= 1
-                batch.discard()
-                input.consume(consumed)
-                input.prepend(command)
-                continue
+            if isClosing || count == parser.commands.count && (deferred.isEmpty || batch.isValid) {
+                parser.finish(batch, &input)
+                if !batch.isValid { reject(batch.ending, node, &output) }
+                if batch.isExhausted { return }
+            } else {
+                parser.stop(after: count, &input)
+                if gate.database == database { return }
             }
-            guard isBatchDone else {
-                // Commands that were parsed but not executed stay in the input and are parsed
-                // again.
-                batch.discard()
-                return input.consume(consumed)
-            }
-            input.consume(parsedBatch.length)
-            if let violation = parsedBatch.limitViolation { reject(violation, node, &output) }
-            if let error = parsedBatch.error { closeWithError(error, &output) }
-            if parsedBatch.isHTTP {
-                node.context.warn("http-to-redis-port", ["address": .text(address)])
-                isClosing = true
-            }
-            if parsedBatch.isExhausted { return }
             // Quick commands may exceed the time slice by a few batches.
             batches += 1
             if batches >= 16, !input.isEmpty, node.context.slice.isOver { isThrottled = true }
         }
     }
 
-    /// Returns true if the batch must wait for cold values, in which case it is discarded and
-    /// parsed again later. An inline command never waits, because it cannot be parsed twice.
-    private func startColdValueWait(_ first: UInt8?, _ node: Node) -> Bool {
-        guard first == UInt8(ascii: "*"), coldValueWait.shouldCheck(), mayRunBatch(),
-            coldValueWait.begin(
-                node.replica.store.nonResidentValues(of: batch.keyHashes(node)),
-                at: node.now.instant)
-        else { return false }
-        batch.discard()
-        return true
-    }
-
-    /// Discards the remaining bytes of an oversized command. Returns false while more of them are
-    /// expected.
-    private func skipRejectedCommand(_ input: inout IOBuffer, _ output: inout IOBuffer) -> Bool {
-        guard batch.isSkipping else { return true }
-        do throws(RESPProtocolError) {
-            input.consume(try batch.skip(over: input.readable))
-        } catch {
-            closeWithError(error, &output)
-        }
-        return !batch.isSkipping
-    }
-
-    private func reject(
-        _ violation: RESPLimitViolation, _ node: Node, _ output: inout IOBuffer
-    ) {
-        guard caller.isAuthenticated else {
-            reply(error: "ERR Protocol error: unauthenticated bulk length", &output)
-            isClosing = true
-            return
-        }
-        let text =
-            switch violation {
-            case .argument(let count): ErrorReply.text(for: node.context.valueTooLarge(count))
-            case .command(let limit):
-                "ERR command exceeds the limit of \(limit) bytes; nothing was executed"
-            }
-        state.multiState?.isAborted = true
-        // The database prefix may be what made the command too large.
-        prefixedCommand = PrefixedCommand()
-        reply(error: text, &output)
-    }
-
-    private func closeWithError(_ error: RESPProtocolError, _ output: inout IOBuffer) {
-        reply(error: "ERR \(error)", &output)
-        isClosing = true
-    }
-
-    /// Executes a command on the fast path if possible, otherwise through the command table.
+    /// Executes the parsed commands until one must wait, or has selected another database than the
+    /// one for which they were parsed. Returns how many have sent all of their requests.
     @inline(__always)
-    private func execute(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) {
-        if !needsGeneralPath, !commandStats.isMonitored, !deferred.hasTransactions,
-            caller.isUnrestricted || mayTakeFastPath(parsed),
-            executeFastPath(parsed, node: node, output: &output)
-        {
-            return
+    private func execute(
+        _ batch: CommandParser.Batch, in database: Int, node: Node, output: inout IOBuffer
+    ) -> Int {
+        for (position, parsed) in parser.commands.enumerated() {
+            guard !isClosing, !output.isBacklogged, queue.barrier == nil, gate.database == database,
+                deferred.isEmpty || mayFollowDeferredCommands(parsed)
+            else { return position }
+            if parsed.kind != .get, parsed.kind != .set {
+                node.isBatching =
+                    position + 1 < parser.commands.count
+                    ? parser.commands[position + 1].hash == parsed.hash : !batch.isExhausted
+            }
+            let isTraced =
+                node.context.advanceSampleCountdown() && beginSpan(of: parsed, node: node)
+            if !takeFastRoute(parsed, node: node, output: &output) {
+                takeGeneralRoute(parser.arguments(of: parsed.command), node: node, output: &output)
+            }
+            if isTraced { leaveSpan(node: node) }
+            if pendingCommand != nil { return position }
         }
-        executeGeneralPath(parsed, node: node, output: &output)
+        return parser.commands.count
+    }
+
+    /// Returns true if the batch must wait for cold values. The node loads none for a command that
+    /// the caller may not run.
+    private func startColdValueWait(_ node: Node) -> Bool {
+        guard coldValueWait.shouldCheck(),
+            gate.caller.isUnrestricted
+                || parser.commands.allSatisfy({ gate.permits(parser.arguments(of: $0.command)) })
+        else { return false }
+        let values = node.replica.store.nonResidentValues(of: parser.keyHashes(node))
+        return coldValueWait.begin(values, at: node.now.instant)
+    }
+
+    /// Answers input that is not an acceptable command.
+    private func reject(
+        _ ending: CommandParser.Batch.Ending, _ node: Node, _ output: inout IOBuffer
+    ) {
+        switch ending {
+        case .more, .exhausted: return
+        case .http: node.context.warn("http-to-redis-port", ["address": .text(address)])
+        case .invalid(let error): reply(error: "ERR \(error)", &output)
+        case .tooLarge where !gate.caller.isAuthenticated:
+            reply(error: "ERR Protocol error: unauthenticated bulk length", &output)
+        case .tooLarge(let violation):
+            let text =
+                switch violation {
+                case .argument(let count): ErrorReply.text(for: node.context.valueTooLarge(count))
+                case .command(let limit):
+                    "ERR command exceeds the limit of \(limit) bytes; nothing was executed"
+                }
+            state.multiState?.isAborted = true
+            return reply(error: text, &output)
+        }
+        isClosing = true
     }
 
     /// Records the start of the command with table index `number`, for INFO and CLIENT LIST.
@@ -315,79 +251,44 @@ package final class RedisConnection {
         lastCommand = number
     }
 
-    private func updateDispatchPath() {
-        needsGeneralPath = state.needsGeneralPath || !replySuppression.isNone || !allowsFastPath
-    }
-
-    private func executeGeneralPath(
-        _ parsed: ParsedCommand, node: Node, output: inout IOBuffer
-    ) {
-        if replySuppression.isNone {
-            executeGeneralPath(parsed, node: node, replies: &output)
+    private func takeGeneralRoute(_ arguments: RESPArguments, node: Node, output: inout IOBuffer) {
+        if queue.mode == .on {
+            dispatch(arguments, node: node, output: &output)
         } else {
             var replies = IOBuffer()
-            queue.isSuppressed = true
-            executeGeneralPath(parsed, node: node, replies: &replies)
-            queue.isSuppressed = false
+            queue.beginSuppressing()
+            dispatch(arguments, node: node, output: &replies)
+            queue.endSuppressing()
             // CLIENT REPLY ON and RESET end the suppression, so their own replies are sent.
-            if replySuppression.isNone { output.append(replies.bytes) }
-            if case .nextCommand(isNew: false) = replySuppression, pendingCommand == nil,
-                prefixedCommand.encoded == nil
-            {
-                replySuppression = .none
-            }
+            if queue.mode == .on { output.append(replies.bytes) }
         }
-        if case .nextCommand(isNew: true) = replySuppression {
-            replySuppression = .nextCommand(isNew: false)
-        }
+        if pendingCommand == nil { queue.finishCommand() }
         flush(&output, node: node)
     }
 
-    private func executeGeneralPath(
-        _ parsed: ParsedCommand, node: Node, replies output: inout IOBuffer
-    ) {
-        let command = parsed.command
-        let name = batch[command, 0]
-        let known = RESPCommandSpec.named(name)
-        let database = state.multiState?.database ?? state.database
-        if database > 0, let known, known.accepts(arguments: command.count),
-            prefixedCommand.addPrefix(of: database, to: batch.arguments(of: command), known)
-        {
-            return
+    /// Calls the handler of a command, or queues it for EXEC, if the gate admits it.
+    private func dispatch(_ arguments: RESPArguments, node: Node, output: inout IOBuffer) {
+        let spec: RESPCommandSpec
+        do throws(AdmissionGate.Refusal) {
+            spec = try gate.admit(arguments, node: node)
+        } catch {
+            switch error.effect {
+            case .none: break
+            case .abortsBlock: state.multiState?.isAborted = true
+            case .discardsBlock: (state.multiState, state.watched) = (nil, nil)
+            }
+            return reply(error: error.text, &output)
         }
-        guard
-            caller.isUnrestricted
-                || admit(
-                    known, batch.arguments(of: command), database: database, node: node,
-                    output: &output)
-        else { return }
-        if state.multiState != nil, known?.traits.contains(.notQueued) != true {
+        if gate.queues(spec) {
             return TransactionCommands.enqueue(
-                RedisCommandContext(self), known, batch.arguments(of: command),
-                unknown: unknownCommandError(command), node: node,
-                output: &output)
-        }
-        guard let spec = known else {
-            return reply(error: unknownCommandError(command), &output)
-        }
-        guard spec.accepts(arguments: command.count) else {
-            return reply(error: "ERR wrong number of arguments for '\(spec.name)' command", &output)
-        }
-        guard !state.isInSubscribedMode || spec.traits.contains(.allowedWhileSubscribed) else {
-            return reply(
-                error: "ERR Can't execute '\(spec.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE /"
-                    + " PING / QUIT / RESET are allowed in this context", &output)
-        }
-        let arguments = batch.arguments(of: command)
-        if let moved = ClusterCommands.redirection(spec, arguments, node) {
-            return reply(error: moved, &output)
+                RedisCommandContext(self), spec, arguments, node: node, output: &output)
         }
         recordCall(spec.number)
         if commandStats.isMonitored, !spec.traits.contains(.skipMonitor) {
             feedMonitors(arguments, to: node)
         }
         if spec.mayNeedAudit {
-            audit(spec, count: arguments.count, node: node) { Array(arguments[$0]) }
+            gate.audit(spec, count: arguments.count, node: node) { Array(arguments[$0]) }
         }
         if state.tracking != nil {
             let queued = spec.traits.contains(.runsQueue) ? state.multiState?.commands : nil
@@ -396,25 +297,12 @@ package final class RedisConnection {
         let firstNumber = queue.nextNumber
         spec.handler(RedisCommandContext(self), arguments, node, &output)
         time(spec, arguments, firstNumber: firstNumber)
-        if pendingCommand != nil {
-            pendingCommand?.argumentRanges = arguments.savedRanges
-            pendingCommand?.length = command.length
-        }
     }
 
     /// Sends a command to all clients in MONITOR mode.
     func feedMonitors(_ arguments: RESPArguments, to node: Node) {
         let (text, clients) = commandStats.monitorLine(arguments, from: self, now: node.now.wall)
         for client in clients { node.context.perform(.monitorLine(text, to: client)) }
-    }
-
-    private func unknownCommandError(_ command: RESPCommand) -> String {
-        let quoted = (1..<min(command.count, 8)).map {
-            "'\(String(decoding: batch[command, $0].prefix(64), as: UTF8.self))'"
-        }
-        let name = String(decoding: batch[command, 0].prefix(64), as: UTF8.self)
-        return "ERR unknown command '\(name)', with args beginning with: "
-            + quoted.joined(separator: " ")
     }
 
     /// Returns this connection's line in CLIENT LIST.
@@ -443,17 +331,14 @@ package final class RedisConnection {
     package func kill(node: Node) {
         isClosing = true
         guard isBlocked || isMidCommand else { return }
-        (pendingCommand, barrierRequest) = (nil, nil)
-        (transactions, keyCollectors, databaseFlush) = ([:], [:], nil)
-        deferred = DeferredCommands()
-        queue.removeAll()
+        (pendingCommand, transactions, keyCollectors, databaseFlush) = (nil, [:], [:], nil)
+        discardReplies()
         node.handle(.sessionClosed(id), at: node.now)
     }
 }
 
-/// The fast path for GET, SETEX and SET with an optional TTL, which make up most cache traffic. It
-/// bypasses the command table and does not allocate. Other options and invalid arguments fall back
-/// to the general path.
+/// The fast route, which bypasses the command table. GET, SETEX and SET with an optional TTL make
+/// up most cache traffic, and do not allocate here. Invalid arguments take the general route.
 extension RedisConnection {
     /// Option names in the encoding of `ParsedCommand.packed(_:)`.
     private static let ex: UInt64 = 0x65_78
@@ -470,15 +355,22 @@ extension RedisConnection {
         var expiry: GrepvineTime?
     }
 
-    /// Executes a command on the fast path. Returns false, without side effects, if it needs the
-    /// general path.
+    /// Executes a command. Returns false, without side effects, if it needs the general route.
     @inline(__always)
-    func executeFastPath(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) -> Bool {
+    private func takeFastRoute(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) -> Bool
+    {
+        guard queue.mode == .on, queue.hasCapacity, !commandStats.isMonitored,
+            !deferred.hasTransactions
+        else { return false }
+        let route = gate.fastRoute(for: parsed, parser.arguments(of: parsed.command), node: node)
+        guard route != .closed else { return false }
         if parsed.kind == .get, parsed.command.count == 2 {
             if queue.isEmpty, get(parsed, node: node, output: &output) { return true }
             return begin(get: parsed, node: node)
         }
-        guard let write = parseFastSet(parsed) else { return submitWrite(parsed, node: node) }
+        guard let write = parseFastSet(parsed) else {
+            return route == .any && submitWrite(parsed, node: node)
+        }
         if queue.isEmpty, set(write, parsed, node: node, output: &output) { return true }
         return begin(write, parsed, node: node)
     }
@@ -487,16 +379,16 @@ extension RedisConnection {
     private func parseFastSet(_ parsed: ParsedCommand) -> FastSet? {
         let command = parsed.command
         switch (parsed.kind, command.count) {
-        case (.set, 3): return FastSet(number: Self.setNumber, value: batch[command, 2])
+        case (.set, 3): return FastSet(number: Self.setNumber, value: parser[command, 2])
         case (.set, 5):
-            let option = ParsedCommand.packed(batch[command, 3])
+            let option = ParsedCommand.packed(parser[command, 3])
             guard option == Self.ex || option == Self.px,
-                let end = expiry(batch[command, 4], option == Self.ex ? .seconds : .milliseconds)
+                let end = expiry(parser[command, 4], option == Self.ex ? .seconds : .milliseconds)
             else { return nil }
-            return FastSet(number: Self.setNumber, value: batch[command, 2], expiry: end)
+            return FastSet(number: Self.setNumber, value: parser[command, 2], expiry: end)
         case (.setex, 4):
-            guard let end = expiry(batch[command, 2], .seconds) else { return nil }
-            return FastSet(number: Self.setexNumber, value: batch[command, 3], expiry: end)
+            guard let end = expiry(parser[command, 2], .seconds) else { return nil }
+            return FastSet(number: Self.setexNumber, value: parser[command, 3], expiry: end)
         default: return nil
         }
     }
@@ -508,9 +400,10 @@ extension RedisConnection {
 
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
     private func get(_ parsed: ParsedCommand, node: Node, output: inout IOBuffer) -> Bool {
-        let key = batch[parsed.command, 1]
-        guard !node.context.redirects(parsed.partition, node.replica) else { return false }
-        switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
+        let key = parser[parsed.command, 1]
+        switch node.replica.readLocally(
+            key, parsed.partition, parsed.hash, level: state.readLevel, node.context)
+        {
         case .needsCoordinator: return false
         case .absent: output.appendNull(state.version)
         case .value(let record) where record.contentType.isCollection:
@@ -525,12 +418,12 @@ extension RedisConnection {
         return true
     }
 
-    /// Starts a GET that needs other replicas. Returns false if it must take the general path.
+    /// Starts a GET that needs other replicas. Returns false if it must take the general route.
     private func begin(get parsed: ParsedCommand, node: Node) -> Bool {
-        guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
-            let size = beginRead(batch[parsed.command, 1], parsed.hash, node: node)
-        else { return false }
-        enqueue(parsed.command, Self.getNumber, .get, size: size, node: node)
+        guard let size = beginRead(parser[parsed.command, 1], parsed.hash, node: node) else {
+            return false
+        }
+        enqueue(parsed.command, Self.getNumber, .get, size: size)
         return true
     }
 
@@ -539,9 +432,9 @@ extension RedisConnection {
     private func set(
         _ write: FastSet, _ parsed: ParsedCommand, node: Node, output: inout IOBuffer
     ) -> Bool {
-        switch node.writeLocally(
-            batch[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
-            expiry: write.expiry, level: state.writeLevel)
+        switch node.replica.writeLocally(
+            parser[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
+            expiry: write.expiry, level: state.writeLevel, node.context)
         {
         case .needsCoordinator: return false
         case .overloaded: reply(error: ErrorReply.outOfMemory(node), &output)
@@ -552,23 +445,20 @@ extension RedisConnection {
         return true
     }
 
-    /// Starts a SET that needs other replicas. Returns false if it must take the general path.
+    /// Starts a SET that needs other replicas. Returns false if it must take the general route.
     private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: Node) -> Bool {
-        guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
+        guard
             node.begin(
-                setting: batch[parsed.command, 1], parsed.hash, to: write.value,
-                expiry: write.expiry, level: state.writeLevel,
-                RequestID(session: id, number: queue.nextNumber))
+                setting: parser[parsed.command, 1], parsed.hash, to: write.value,
+                expiry: write.expiry, level: state.writeLevel, nextRequest)
         else { return false }
-        enqueue(parsed.command, write.number, .ok, size: write.value.count, node: node)
+        enqueue(parsed.command, write.number, .ok, size: write.value.count)
         return true
     }
 
-    func enqueue(
-        _ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int, node: Node
-    ) {
+    private func enqueue(_ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int) {
         recordCall(number)
-        let timed = CommandLatencyTimer(number, batch.arguments(of: command), at: readTime)
+        let timed = CommandLatencyTimer(number, parser.arguments(of: command), at: readTime)
         queue.append(format, state.version, size: size, of: timed)
     }
 }
@@ -585,7 +475,7 @@ extension RedisConnection {
         hashed: inout Range<Int>, node: Node
     ) -> Bool {
         if !hashed.contains(index) {
-            hashed = index..<min(command.requestCount, index + CommandBatch.capacity)
+            hashed = index..<min(command.requestCount, index + CommandParser.capacity)
             hashKeys(hashed, of: arguments, node)
         }
         let hash = readKeys[index - hashed.lowerBound].hash
@@ -612,8 +502,7 @@ extension RedisConnection {
         let size = node.expectedBytes(key, hash)
         guard size < node.context.budget.minLargeSize,
             node.begin(
-                getting: key, hash, level: state.readLevel,
-                RequestID(session: id, number: queue.nextNumber), projection: projection)
+                getting: key, hash, level: state.readLevel, nextRequest, projection: projection)
         else { return nil }
         return size
     }
@@ -625,14 +514,16 @@ extension RedisConnection {
             let hash = node.replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
             readKeys.append(RecordStore.Prefetch(hash, for: .value))
         }
-        if reads.count > 1, node.accessesStoreImmediately(readingAt: state.readLevel) {
+        if reads.count > 1,
+            node.replica.accessesStoreImmediately(readingAt: state.readLevel, node.context)
+        {
             readKeys.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
         }
     }
 }
 
-/// The short route of writes to one key, such as INCR, HSET, SET NX and DEL. It submits the request
-/// that the command's handler would, without the command table and without a `PendingCommand`.
+/// Other writes of one key on the fast route, such as INCR, HSET, SET NX and DEL. It submits the
+/// request that the command's handler would, without a `PendingCommand`.
 /// Reads of single elements take this route too if they run on the key's proposer.
 extension RedisConnection {
     /// A write command whose name has at most eight letters.
@@ -677,15 +568,14 @@ extension RedisConnection {
         })
 
     /// Submits a write of one key. Returns false, without side effects, if the command needs the
-    /// general path.
-    func submitWrite(_ parsed: ParsedCommand, node: Node) -> Bool {
+    /// general route.
+    private func submitWrite(_ parsed: ParsedCommand, node: Node) -> Bool {
         let count = parsed.command.count
-        guard caller.isUnrestricted, let write = Self.writeCommands[parsed.name],
-            write.arity >= 0 ? count == write.arity : count >= -write.arity, queue.hasCapacity,
-            node.canAcceptRequests, !node.context.redirects(parsed.partition, node.replica)
+        guard let write = Self.writeCommands[parsed.name], node.canAcceptRequests,
+            write.arity >= 0 ? count == write.arity : count >= -write.arity
         else { return false }
-        let arguments = batch.arguments(of: parsed.command)
-        let id = RequestID(session: self.id, number: queue.nextNumber)
+        let arguments = parser.arguments(of: parsed.command)
+        let id = nextRequest
         switch write.kind {
         case .atomic: break
         case .elementRead:
@@ -696,7 +586,7 @@ extension RedisConnection {
         case .delete:
             guard count == 2 else { return false }
             let size = node.expectedBytes(arguments[1], parsed.hash)
-            enqueue(parsed.command, write.number, .existingCount, size: size, node: node)
+            enqueue(parsed.command, write.number, .existingCount, size: size)
             let isIdle = node.isKeyIdle(arguments[1], for: self.id)
             node.submit(
                 .delete(GrepvineKey(Array(arguments[1])), state.writeLevel), id,
@@ -706,15 +596,14 @@ extension RedisConnection {
         let command = AtomicCommand(named: write.name, arguments)
         // A command that is queued behind others on its key is batched with them, so the stored
         // value is counted only once.
-        let stored =
-            node.isKeyIdle(arguments[1], for: self.id)
-            ? node.expectedBytes(arguments[1], parsed.hash) : 0
+        let isIdle = node.isKeyIdle(arguments[1], for: self.id)
+        let size = max(command.size, isIdle ? node.expectedBytes(arguments[1], parsed.hash) : 0)
         let key = GrepvineKey(Array(arguments[1]))
         if node.replica.workSize(of: command, on: key) > TimeSlice.quickSize { return false }
         if node.context.slice.isOver, node.replica.mayBeSlow(command, on: key) { return false }
         let format =
             write.kind == .elementRead ? .readCommand(command, of: key) : command.writeFormat
-        enqueue(parsed.command, write.number, format, size: max(command.size, stored), node: node)
+        enqueue(parsed.command, write.number, format, size: size)
         // `isBatching` is not updated for SET.
         let isFollowed = node.isBatching && parsed.kind != .set
         let request = Request.atomic(key, command)
@@ -761,31 +650,25 @@ extension RedisConnection {
 
     /// Sends the remaining requests of the pending command, if there is one. Returns false if the
     /// connection cannot process further input yet.
-    private func resumePendingCommand(
-        _ input: inout IOBuffer, node: Node, output: inout IOBuffer
-    )
+    private func resumePendingCommand(_ input: inout IOBuffer, node: Node, output: inout IOBuffer)
         -> Bool
     {
-        guard var pendingCommand else { return true }
-        self.pendingCommand = nil
-        queue.isSuppressed = !replySuppression.isNone
-        defer { queue.isSuppressed = false }
-        let start = UnsafeRawPointer(input.readable.baseAddress!)
+        guard pendingCommand != nil, var command = pendingCommand.take() else { return true }
+        if queue.mode != .on { queue.beginSuppressing() }
         let outer = node.context.enter(submittingSpan)
-        let isFullySent = pendingCommand.argumentRanges.withUnsafeBufferPointer { ranges in
-            begin(&pendingCommand, RESPArguments(of: start, ranges), node: node, output: output)
-        }
+        let isFullySent = begin(
+            &command, parser.heldArguments(in: input), node: node, output: output)
         node.context.enter(outer)
+        queue.endSuppressing()
         guard isFullySent else {
-            self.pendingCommand = pendingCommand
+            pendingCommand = command
             return false
         }
-        if let timer = pendingCommand.timer { attach(timer) }
+        if let timer = command.timer { attach(timer) }
         finishSubmission()
-        input.consume(pendingCommand.length)
-        if case .nextCommand = replySuppression { replySuppression = .none }
-        queue.isSuppressed = false
-        if !deferredPushes.isEmpty { releasePushes(&output) }
+        parser.release(&input)
+        queue.finishCommand()
+        if !queue.heldPushes.isEmpty { releasePushes(&output) }
         flush(&output, node: node)
         return !isClosing
     }
@@ -797,6 +680,8 @@ extension RedisConnection {
         _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: Node,
         output: borrowing IOBuffer
     ) -> Bool {
+        invariant(
+            gate.caller.isAuthenticated, rule: "U1", "client \(id) sends requests without a login")
         if !holdsChunkedReads, case .readCommand = pendingCommand.format {
             holdsChunkedReads = true
             node.context.replies.holdChunkedReads(of: self.id)
@@ -822,8 +707,8 @@ extension RedisConnection {
                 isThrottled = true
                 return false
             }
-            let id = RequestID(session: self.id, number: queue.nextNumber)
-            if pendingCommand.isBarrier { barrierRequest = id.number }
+            let id = nextRequest
+            if pendingCommand.isBarrier { queue.setBarrier(at: id.number) }
             let index = pendingCommand.sentCount
             pendingCommand.sentCount += 1
             if node.replica.store.hasLargeRecords,
@@ -837,55 +722,83 @@ extension RedisConnection {
             {
                 continue
             }
-            switch pendingCommand.requestKind {
-            case .scan(let keyScan): begin(keyScan, id, node: node)
-            case .grep(let query, let timeout):
-                queue.append(pendingCommand.format, state.version)
-                node.handle(.request(.grep(query), id, deadline: timeout), at: node.now)
-            case .publish(let prefix):
-                let (channel, payload) = (prefix + Array(arguments[1]), Array(arguments[2]))
-                publish(payload, to: channel, pendingCommand.format, node: node, output: output)
-            case .transaction(let transaction) where pendingCommand.isBarrier:
-                let transaction = onBehalfOfClient(transaction, node)
-                transactions[id.number] = transaction
-                queue.append(pendingCommand.format, state.version)
-                node.run(transaction, id)
-            case .transaction(let transaction):
-                let work = DeferredCommands.Work.transaction(onBehalfOfClient(transaction, node))
-                add(work, pendingCommand.format, size: transaction.size)
-            case .flushDatabase:
-                queue.append(pendingCommand.format, state.version)
-                beginFlush(id, node: node)
-            case .watch:
-                queue.append(
-                    pendingCommand.format, state.version,
-                    isLast: pendingCommand.sentCount == pendingCommand.requestCount,
-                    size: node.expectedBytes(arguments[index + 1]))
-                node.watch(GrepvineKey(Array(arguments[index + 1])), id)
-            default:
-                var (request, size) = request(pendingCommand.requestKind, index, arguments, node)
-                if case .atomic(let key, let command) = request {
-                    size = max(size, node.expectedReplySize(of: command, on: key))
-                    let work = node.replica.workSize(of: command, on: key)
-                    if work > 0 {
-                        node.context.replies.sessionsWithoutDeadlines.insert(self.id)
-                        if node.isKeyIdle(arguments[1], for: self.id) { size = max(size, work) }
-                    }
-                }
-                queue.append(
-                    pendingCommand.format, state.version,
-                    isLast: pendingCommand.sentCount == pendingCommand.requestCount, size: size)
-                waitForZone(after: request, id, node: node)
-                if state.tracking == nil, let command = pendingCommand.atomicForm(arguments) {
-                    node.submit(request, id, as: command, isFollowed: false)
-                    if !node.isBatching { node.endBatch() }
-                    continue
-                }
-                if state.tracking != nil { request = tracked(request, id, node: node) }
-                node.handle(.request(request, id, deadline: nil), at: node.now)
-            }
+            send(index, of: pendingCommand, arguments, id, node: node, output: output)
         }
         return true
+    }
+
+    /// Gives request `index` of a command its place in the queue, and passes it to the node.
+    private func send(
+        _ index: Int, of command: borrowing PendingCommand, _ arguments: RESPArguments,
+        _ id: RequestID, node: Node, output: borrowing IOBuffer
+    ) {
+        let (format, isLast) = (command.format, index + 1 == command.requestCount)
+        func key(_ position: Int) -> GrepvineKey { GrepvineKey(Array(arguments[position])) }
+        let request: Request
+        var size = 0
+        switch command.requestKind {
+        case .scan(let keyScan): return begin(keyScan, id, node: node)
+        case .grep(let query, let timeout):
+            queue.append(format, state.version)
+            return node.handle(.request(.grep(query), id, deadline: timeout), at: node.now)
+        case .publish(let prefix):
+            let (channel, payload) = (prefix + Array(arguments[1]), Array(arguments[2]))
+            return publish(payload, to: channel, format, node: node, output: output)
+        case .transaction(let work):
+            let transaction = onBehalfOfClient(work, node)
+            guard command.isBarrier else {
+                return add(.transaction(transaction), format, size: work.size)
+            }
+            transactions[id.number] = transaction
+            queue.append(format, state.version)
+            return node.run(transaction, id)
+        case .flushDatabase:
+            queue.append(format, state.version)
+            return beginFlush(id, node: node)
+        case .watch:
+            size = node.expectedBytes(arguments[index + 1])
+            queue.append(format, state.version, isLast: isLast, size: size)
+            return node.watch(key(index + 1), id)
+        case .flush: request = .flush
+        case .get:
+            request = .get(key(index + 1), state.readLevel)
+            size = node.expectedBytes(arguments[index + 1])
+        case .delete:
+            request = .delete(key(index + 1), state.writeLevel)
+            size = node.expectedBytes(arguments[index + 1])
+        case .set(let options):
+            let value = Array(arguments[options.valueIndex])
+            request = .set(key(1), value: value, .bytes, options.expiration, state.writeLevel)
+            size = value.count
+        case .setPair:
+            let value = Array(arguments[index * 2 + 2])
+            request = .set(key(index * 2 + 1), value: value, .bytes, .never, state.writeLevel)
+            size = value.count
+        case .atomic(let atomic):
+            let key = GrepvineKey(Array(arguments[1]))
+            request = .atomic(key, atomic)
+            let work = node.replica.workSize(of: atomic, on: key)
+            if work > 0 { node.context.replies.sessionsWithoutDeadlines.insert(self.id) }
+            size = max(atomic.size, node.expectedReplySize(of: atomic, on: key))
+            // A command that is queued behind others on its key is batched with them, so the stored
+            // value is counted only once.
+            if node.isKeyIdle(arguments[1], for: self.id) {
+                size = max(size, work, node.expectedBytes(arguments[1]))
+            }
+        }
+        queue.append(format, state.version, isLast: isLast, size: size)
+        guard state.tracking == nil, let atomic = command.atomicForm(arguments) else {
+            return submit(request, id, node: node)
+        }
+        node.submit(request, id, as: atomic, isFollowed: false)
+        if !node.isBatching { node.endBatch() }
+    }
+
+    /// Passes a request that has its place in the queue to the node.
+    func submit(_ request: Request, _ id: RequestID, node: Node) {
+        waitForZone(after: request, id, node: node)
+        let request = state.tracking == nil ? request : tracked(request, id, node: node)
+        node.handle(.request(request, id, deadline: nil), at: node.now)
     }
 
     private func mayPublish(_ command: PendingCommand) -> Bool {
@@ -903,8 +816,8 @@ extension RedisConnection {
         _ command: PendingCommand, _ arguments: RESPArguments, _ node: Node
     ) -> Bool {
         switch command.requestKind {
-        case .atomic(let atomic, let key):
-            return !node.replica.mayBeSlow(atomic, on: GrepvineKey(Array(arguments[key])))
+        case .atomic(let atomic):
+            return !node.replica.mayBeSlow(atomic, on: GrepvineKey(Array(arguments[1])))
         case .set(let options): return arguments[options.valueIndex].count <= TimeSlice.quickSize
         case .get where command.requestCount == 1:
             return node.expectedBytes(arguments[1]) <= TimeSlice.quickSize
@@ -917,7 +830,7 @@ extension RedisConnection {
     }
 
     /// Makes an atomic command at LOCAL_QUORUM visible to the connection's next read (rule R4).
-    func waitForZone(after request: Request, _ id: RequestID, node: Node) {
+    private func waitForZone(after request: Request, _ id: RequestID, node: Node) {
         guard writesAtLocalQuorum(node), case .atomic(let key, let command) = request,
             command.mayWrite
         else { return }
@@ -929,61 +842,11 @@ extension RedisConnection {
         var transaction = transaction
         transaction.waitsForZone = writesAtLocalQuorum(node)
         transaction.permissions = TransactionPermissions(
-            user: caller.name, rights: caller.permissions)
+            user: gate.caller.name, rights: gate.caller.permissions)
         if state.tracking != nil {
             transaction.tracking = state.cachesReply ? .readsAndWrites : .writes
         }
         return transaction
-    }
-
-    /// Builds request `index` of a command. Also returns the number of bytes that it is expected to
-    /// hold while in flight.
-    private func request(
-        _ requestKind: PendingCommand.RequestKind, _ index: Int, _ arguments: RESPArguments,
-        _ node: Node
-    ) -> (Request, Int) {
-        switch requestKind {
-        case .atomic(let atomicCommand, let position):
-            return atomicRequest(atomicCommand, on: arguments[position], node)
-        case .set(let options):
-            let value = arguments[options.valueIndex]
-            return (
-                .set(
-                    GrepvineKey(Array(arguments[1])), value: Array(value), .bytes,
-                    options.expiration,
-                    state.writeLevel), value.count
-            )
-        case .setPair:
-            let value = arguments[index * 2 + 2]
-            return (
-                .set(
-                    GrepvineKey(Array(arguments[index * 2 + 1])), value: Array(value), .bytes,
-                    .never,
-                    state.writeLevel), value.count
-            )
-        case .flush, .flushDatabase, .watch, .transaction, .scan, .grep, .publish:
-            return (.flush, 0)
-        case .get, .delete: break
-        }
-        let key = GrepvineKey(Array(arguments[index + 1]))
-        let size = node.expectedBytes(arguments[index + 1])
-        switch requestKind {
-        case .delete: return (.delete(key, state.writeLevel), size)
-        default: return (.get(key, state.readLevel), size)
-        }
-    }
-
-    private func atomicRequest(
-        _ atomicCommand: AtomicCommand, on key: UnsafeRawBufferPointer, _ node: Node
-    ) -> (Request, Int) {
-        // Estimate the bytes held in flight, for back-pressure. A command queued behind others on
-        // the same key is batched with them, so the stored value's size is not counted again.
-        let startsImmediately = node.isKeyIdle(key, for: id)
-        return (
-            .atomic(GrepvineKey(Array(key)), atomicCommand),
-            startsImmediately
-                ? max(atomicCommand.size, node.expectedBytes(key)) : atomicCommand.size
-        )
     }
 
     /// Starts a key scan or count. SCAN fetches one page; the other commands collect pages as
@@ -1070,7 +933,7 @@ extension RedisConnection {
     /// happens just after a collection was split into chunks. Returns true if it retried.
     private func retryIfChunked(of entry: GrepvineEntry, _ number: UInt64, node: Node) -> Bool {
         var retry: Request?
-        if let (atomicCommand, key) = queue.pendingRead(number) {
+        if case .readCommand(let atomicCommand, let key) = queue.waiting(number)?.format {
             var value: StoredValue? = StoredValue(entry)
             let chunks = ChunkCache()
             value?.chunks = chunks
@@ -1092,7 +955,7 @@ extension RedisConnection {
     private func collect(
         _ batch: GrepBatch, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
-        guard let grep = queue.pendingGrep(number) else { return }
+        guard case .grep(let grep) = queue.waiting(number)?.format else { return }
         let (before, wasTruncated) = (grep.size, grep.isTruncated)
         let hasCapacity = grep.add(
             batch.hits, capacity: Self.maxGrepBytes - grepBytes, isOnlyBuffer: grepBytes == before)
@@ -1104,8 +967,8 @@ extension RedisConnection {
                 node.greps.cursor(at: $0, of: grep.query, node.context)
             }
             grepBytes += grep.size
-            _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
-            return flush(&output, node: node)
+            let end = Response.hits(GrepBatch(stream: 0, hits: []))
+            return complete(number, with: .response(end), node: node, output: &output)
         }
         if !batch.hits.isEmpty {
             node.greps.streams[batch.stream]?.collectedBytes = max(grep.size, grep.hits.memory)
@@ -1129,7 +992,7 @@ extension RedisConnection {
     /// or reports the state of the connection cannot.
     private func mayFollowDeferredCommands(_ parsed: ParsedCommand) -> Bool {
         guard parsed.kind == .other else { return true }
-        guard let spec = RESPCommandSpec.named(batch[parsed.command, 0]) else { return false }
+        guard let spec = RESPCommandSpec.named(parser[parsed.command, 0]) else { return false }
         let definition = spec.definition
         return spec.number == Self.multiNumber || spec.traits.contains(.runsQueue)
             || definition.traits.contains(.publishes)
@@ -1164,6 +1027,7 @@ extension RedisConnection {
                 isThrottled = true
                 return false
             }
+            invariant(gate.caller.isAuthenticated, rule: "U2", "client \(id) outlives its account")
             let (number, work) = deferred.start()
             let request = RequestID(session: id, number: number)
             let outer = node.context.enter(node.context.spans.span(of: request))
@@ -1244,9 +1108,9 @@ extension RedisConnection {
         var size = 0
         lastActivityTime = node.now
         if ownWrites.hasInFlight { finishOwnWrite(response, number, node: node) }
-        defer { if !deferredPushes.isEmpty { releasePushes(&output) } }
-        if let login = pendingLogin, login.number == number {
-            return finish(login, response, node: node, output: &output)
+        defer { if !queue.heldPushes.isEmpty { releasePushes(&output) } }
+        if gate.pendingLogin == number {
+            return finishLogin(response, number, node: node, output: &output)
         }
         switch response {
         case .hits(let batch):
@@ -1269,8 +1133,15 @@ extension RedisConnection {
             transactions[number] = nil
             if finishExec(response, number, node: node, output: &output) { return }
         }
-        guard queue.receive(.response(response), size: size, number) else { return }
-        flush(&output, node: node)
+        complete(number, with: .response(response), size: size, node: node, output: &output)
+    }
+
+    /// Stores the result of a request, unless it was cancelled, and writes the replies that are due.
+    func complete(
+        _ number: UInt64, with result: ReplyQueue.PartResult, size: Int = 0, node: Node,
+        output: inout IOBuffer
+    ) {
+        if queue.receive(result, size: size, number) { flush(&output, node: node) }
     }
 
     package func deliver(
@@ -1283,8 +1154,7 @@ extension RedisConnection {
         let isTooLong = page.count == KeyspaceQueryResult.rejected.count
         let result: ReplyQueue.PartResult =
             isTooLong ? .response(.failure(KeyCollector.replyTooLarge)) : .page(page)
-        guard queue.receive(result, size: size, number) else { return }
-        flush(&output, node: node)
+        complete(number, with: result, size: size, node: node, output: &output)
     }
 
     private static let written = Response.written(
@@ -1299,9 +1169,7 @@ extension RedisConnection {
         lastActivityTime = node.now
         var record: RecordView?
         if case .value(let start) = reply.kind { record = replies.record(at: start) }
-        guard multiKeyResult.parts == 0,
-            let (format, version, command) = queue.removeIfOldest(reply.number)
-        else {
+        guard let (format, version, command) = queue.removeIfOldest(reply.number) else {
             let isReceived =
                 if case .ok = reply.kind {
                     queue.receive(.response(Self.written), reply.number)
@@ -1320,16 +1188,13 @@ extension RedisConnection {
         countIfError(in: output, at: start)
         if let command { recordReply(command) }
         endSpans()
-        if queue.isReady || pendingCommand != nil || barrierRequest != nil {
-            flush(&output, node: node)
-        }
+        if queue.isReady || pendingCommand != nil { flush(&output, node: node) }
     }
 
     package func deliver(
         _ text: String, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
-        guard queue.receive(.text(text), size: text.utf8.count, number) else { return }
-        flush(&output, node: node)
+        complete(number, with: .text(text), size: text.utf8.count, node: node, output: &output)
     }
 
     /// A subscriber is disconnected when its output buffer reaches this many bytes, as in Redis.
@@ -1337,7 +1202,7 @@ extension RedisConnection {
 
     /// Returns whether the output has room for a push message, and closes the connection if not.
     func hasRoomForPush(_ output: borrowing IOBuffer) -> Bool {
-        guard output.count + queue.bytes + deferredPushes.count >= Self.maxPubSubOutput else {
+        guard output.count + queue.bytes + queue.heldPushes.count >= Self.maxPubSubOutput else {
             return true
         }
         isClosing = true
@@ -1353,26 +1218,27 @@ extension RedisConnection {
         guard isInsideReply || waitsForExec && isExecRunning else { return reply(&output, write) }
         var message = IOBuffer()
         write(&message)
-        deferredPushes += message.bytes
+        queue.hold(push: message.bytes)
     }
 
-    /// Sends the deferred push messages, unless they must still wait.
+    /// Sends the held push messages, unless they must still wait.
     private func releasePushes(_ output: inout IOBuffer) {
         guard !isInsideReply, !isExecRunning else { return }
-        let messages = deferredPushes
-        deferredPushes = []
+        let messages = queue.takeHeldPushes()
         reply(&output) { $0.append(messages) }
     }
 
     private var isInsideReply: Bool { pendingCommand?.sentCount ?? 0 > 0 }
 
-    private var isExecRunning: Bool { barrierRequest.flatMap { queue.pendingExec($0) } != nil }
+    private var isExecRunning: Bool {
+        if case .exec = queue.barrier.flatMap(queue.waiting)?.format { true } else { false }
+    }
 
     /// Sends a Pub/Sub message, after the replies to all earlier commands.
     package func deliver(
         _ message: PublishedMessage, _ payloads: SharedPayloads, output: inout IOBuffer
     ) {
-        guard mayReceive(message), hasRoomForPush(output) else { return }
+        guard gate.mayReceive(message), hasRoomForPush(output) else { return }
         let prefix = Subscriptions.shardPrefix
         let isShardChannel = message.channel.starts(with: prefix)
         func appendHeader(to buffer: inout IOBuffer) {
@@ -1422,10 +1288,9 @@ extension RedisConnection {
             endSpans()
             if ownWrites.hasFinished { appendOwnInvalidations(to: &output) }
         }
-        if queue.isEmpty { barrierRequest = nil }
         let count = queue.partialPartCount
-        guard count > 0, pendingCommand != nil,
-            consumeParts(count, isComplete: false, to: &output, node: node)
+        guard count > 0, let total = pendingCommand?.requestCount,
+            combine(count, of: total, into: &output, node: node)
         else { return }
         queue.remove(count)
     }
@@ -1434,19 +1299,14 @@ extension RedisConnection {
     /// Returns false if a failure aborted a partly written reply.
     private func writeReply(_ count: Int, to output: inout IOBuffer, node: Node) -> Bool {
         let start = output.count
-        if count == 1, multiKeyResult.parts == 0 {
-            if case .fetched = queue[0].result {
-                queue.withValue(at: 0) {
-                    encoder.append($0, queue[0].format, queue[0].version, to: &output)
-                }
-            } else {
-                append(queue[0], to: &output)
+        if queue.needsCombining(count) {
+            guard combine(count, of: nil, into: &output, node: node) else { return false }
+        } else if case .fetched = queue[0].result {
+            queue.withValue(at: 0) {
+                encoder.append($0, queue[0].format, queue[0].version, to: &output)
             }
         } else {
-            guard consumeParts(count, isComplete: true, to: &output, node: node) else {
-                return false
-            }
-            multiKeyResult = MultiKeyResult()
+            append(queue[0], to: &output)
         }
         countIfError(in: output, at: start, parts: count)
         return true
@@ -1465,44 +1325,25 @@ extension RedisConnection {
         case .channels(let rule):
             guard case .response(.atomic(let names, let version)) = part.result else { break }
             var visible = part
-            visible.result = .response(.atomic(visibleChannels(in: names, rule), version))
+            visible.result = .response(.atomic(gate.visibleChannels(in: names, rule), version))
             return encoder.append(visible, to: &output)
         default: break
         }
         encoder.append(part, to: &output)
     }
 
-    /// Processes the oldest `count` per-key results of a multi-key command. MGET values are written
-    /// even before the command is complete. Returns false if a key failed after part of the reply
-    /// was written.
-    private func consumeParts(
-        _ count: Int, isComplete: Bool, to output: inout IOBuffer, node: Node
-    ) -> Bool {
-        let hasSentHeader = multiKeyResult.parts > 0 && multiKeyResult.failure == nil
-        for position in 0..<count { multiKeyResult.add(queue[position].result) }
-        guard case .values = queue[0].format else {
-            if case .watch = queue[0].format { recordWatchedVersions(count) }
-            if isComplete { writeCombinedReply(&output) }
-            return true
-        }
-        if let failure = multiKeyResult.failure {
-            if hasSentHeader {
-                abortReply(failure, node: node)
-            } else if isComplete {
-                writeCombinedReply(&output)
-            }
-            return !hasSentHeader
-        }
-        if !hasSentHeader {
-            output.appendArrayHeader(isComplete ? count : pendingCommand?.requestCount ?? count)
-        }
-        let version = queue[0].version
-        for position in 0..<count {
-            queue.withValue(at: position) {
-                ReplyEncoder.appendStringValue($0, version, to: &output)
-            }
-        }
-        return true
+    /// Calls `ReplyQueue.combine`. If a key fails in a partly written reply, closes the connection
+    /// and returns false, because RESP has no other way to signal the error.
+    private func combine(_ count: Int, of total: Int?, into output: inout IOBuffer, node: Node)
+        -> Bool
+    {
+        if queue[0].format.isWatch { recordWatchedVersions(count) }
+        guard let failure = queue.combine(count, of: total, into: &output) else { return true }
+        node.context.warn(
+            "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
+        (pendingCommand, isClosing) = (nil, true)
+        discardReplies()
+        return false
     }
 
     private func recordWatchedVersions(_ count: Int) {
@@ -1512,25 +1353,6 @@ extension RedisConnection {
             }
         }
     }
-
-    private func writeCombinedReply(_ output: inout IOBuffer) {
-        if let error = multiKeyResult.error { return output.appendError(error) }
-        switch queue[0].format {
-        case .ok, .watch: return output.appendOK()
-        default: break
-        }
-        output.appendInteger(multiKeyResult.existed)
-    }
-
-    /// Closes the connection after a failure in a partly written reply. RESP has no other way to
-    /// signal the error.
-    private func abortReply(_ failure: GrepvineFailure, node: Node) {
-        node.context.warn(
-            "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
-        (pendingCommand, deferred) = (nil, DeferredCommands())
-        isClosing = true
-        queue.removeAll()
-    }
 }
 
 /// The memory of a connection beyond its buffers.
@@ -1539,8 +1361,8 @@ extension RedisConnection {
         let transaction = (state.multiState?.footprint ?? 0) + (state.watched?.bytes ?? 0)
         return SessionMemory(
             requests: transaction + state.subscribedBytes + queue.resultBytes
-                + batch.footprint + deferred.bytes,
-            replies: queue.encodedBytes + deferredPushes.count, shared: queue.sharedBytes)
+                + parser.footprint + deferred.bytes,
+            replies: queue.encodedBytes + queue.heldPushes.count, shared: queue.sharedBytes)
     }
 
     /// Moves shared messages from the reply queue to the output, which the client has emptied.
@@ -1560,38 +1382,29 @@ extension RedisConnection {
     /// Releases the memory that was allocated for commands with many arguments. Call this when the
     /// connection is idle.
     package func shrink() {
-        batch.shrink()
+        parser.shrink()
         queue.shrink()
     }
 }
 
 /// Notes the commands and errors of a Redis connection for the metrics and the slow log.
 extension RedisConnection {
-    /// Whether commands have their replies and are not yet in the node's metrics.
-    package var hasAnsweredRequests: Bool { !answered.isEmpty }
-
-    /// Calls `AnsweredRequests.record`. Another module's access to `answered` would pay for a
-    /// run-time exclusivity check.
-    package func recordAnsweredRequests(
-        in metrics: inout OperationMetrics, at now: Instant, outputEnd: UInt64, durableEnd: UInt64
-    ) { answered.record(in: &metrics, at: now, outputEnd: outputEnd, durableEnd: durableEnd) }
-
     /// Notes a command whose reply was written while it was executed.
     @inline(__always)
-    func recordImmediateReply(_ number: Int) { answered.add(number, startedAt: readTime) }
+    private func recordImmediateReply(_ number: Int) { answered.add(number, startedAt: readTime) }
 
     /// Notes a command whose reply has waited in the queue.
     @inline(__always)
-    func recordReply(_ command: CommandLatencyTimer) {
+    private func recordReply(_ command: CommandLatencyTimer) {
         answered.add(
             command.spec, startedAt: command.isTimed ? command.startedAt : AnsweredRequests.untimed)
         if command.isLogged { commandStats.logIfSlow(command, for: self, now: lastActivityTime) }
     }
 
-    /// Times a command of the general path after its handler has run.
+    /// Times a command of the general route after its handler has run.
     ///
     /// - Parameter firstNumber: The queue's `nextNumber` before the handler ran.
-    func time(_ spec: RESPCommandSpec, _ arguments: RESPArguments, firstNumber: UInt64) {
+    private func time(_ spec: RESPCommandSpec, _ arguments: RESPArguments, firstNumber: UInt64) {
         guard pendingCommand != nil || !queue.isEmpty && queue.nextNumber != firstNumber else {
             return recordImmediateReply(spec.number)
         }
@@ -1602,7 +1415,7 @@ extension RedisConnection {
     }
 
     /// Gives the timer to the newest entry of the queue, which is the last one of its command.
-    func attach(_ timer: CommandLatencyTimer) {
+    private func attach(_ timer: CommandLatencyTimer) {
         var timer = timer
         if isBlocked { timer.isTimed = false }
         queue.attach(timer)

@@ -7,8 +7,17 @@ import GrepvineTransport
 /// queue is empty, immediate replies bypass it.
 ///
 /// A command has one part per request, usually one per key. Parts are numbered consecutively, and a
-/// part's number identifies its request.
+/// part's number identifies its request. A part takes one result, and leaves only from the front.
 struct ReplyQueue {
+    /// Selects the commands whose replies are discarded (CLIENT REPLY).
+    enum Mode {
+        case on, off
+        /// CLIENT REPLY SKIP is being executed.
+        case skipsNext
+        /// The command after CLIENT REPLY SKIP has not been submitted yet.
+        case skipping
+    }
+
     /// The slot for the result of one request.
     struct Part {
         let format: ReplyFormat
@@ -77,8 +86,15 @@ struct ReplyQueue {
     private(set) var sharedBytes = 0
     /// How much of the oldest shared payload is in the output.
     private var sharedOffset = 0
-    /// If true, the replies to commands queued from now on are discarded (CLIENT REPLY).
-    var isSuppressed = false
+    private(set) var mode = Mode.on
+    /// If true, the replies that are queued now are discarded.
+    private var isSuppressed = false
+    /// The number of a request that keeps later commands from starting until the queue is empty.
+    private(set) var barrier: UInt64?
+    /// The result of the oldest command so far, if some of its parts have been removed.
+    private var combined = MultiKeyResult()
+    /// Encoded push messages that wait for the end of a reply.
+    private(set) var heldPushes: [UInt8] = []
 
     var isEmpty: Bool { head == parts.count }
 
@@ -92,6 +108,33 @@ struct ReplyQueue {
 
     /// The number that the next queued request will get.
     var nextNumber: UInt64 { headNumber &+ UInt64(count) }
+
+    /// True if the oldest `count` parts are not a whole command with one request.
+    func needsCombining(_ count: Int) -> Bool { count > 1 || combined.parts > 0 }
+
+    mutating func setBarrier(at number: UInt64) { barrier = number }
+
+    mutating func setMode(_ new: Mode) {
+        if mode != .off || new != .skipsNext { mode = new }
+        if new == .on { isSuppressed = false }
+    }
+
+    /// Marks the parts that are queued until `endSuppressing`, so that their replies are discarded.
+    mutating func beginSuppressing() { isSuppressed = true }
+
+    mutating func endSuppressing() { isSuppressed = false }
+
+    /// Notes that a command has all of its parts in the queue, or has replied immediately.
+    mutating func finishCommand() {
+        if mode == .skipping { mode = .on } else if mode == .skipsNext { mode = .skipping }
+    }
+
+    mutating func hold(push message: [UInt8]) { heldPushes += message }
+
+    mutating func takeHeldPushes() -> [UInt8] {
+        defer { heldPushes = [] }
+        return heldPushes
+    }
 
     mutating func append(
         _ format: ReplyFormat, _ version: RESPVersion, isLast: Bool = true, size: Int = 0
@@ -139,7 +182,7 @@ struct ReplyQueue {
         sharedOffset = end % payload.bytes.count
         guard end == payload.bytes.count else { return false }
         output.append("\r\n")
-        remove(1)
+        discard(1)
         return true
     }
 
@@ -215,7 +258,7 @@ struct ReplyQueue {
         format: ReplyFormat, version: RESPVersion, command: CommandLatencyTimer?
     )? {
         guard number == headNumber, !isEmpty, parts[head].isLast, !isReady,
-            !parts[head].isSuppressed
+            !parts[head].isSuppressed, combined.parts == 0
         else { return nil }
         let oldest = (parts[head].format, parts[head].version, parts[head].command)
         bytes -= parts[head].size
@@ -242,30 +285,8 @@ struct ReplyQueue {
         }
     }
 
-    /// Returns the reply buffer of request `number` if it is a running GREP.
-    func pendingGrep(_ number: UInt64) -> GrepReplyBuffer? {
-        guard let index = index(of: number), case .grep(let grep) = parts[index].format else {
-            return nil
-        }
-        return grep
-    }
-
-    /// Returns the read-only command and its key if request `number` is fetching the value on which
-    /// that command will be evaluated.
-    func pendingRead(_ number: UInt64) -> (operation: AtomicCommand, key: GrepvineKey)? {
-        guard let index = index(of: number),
-            case .readCommand(let operation, let key) = parts[index].format
-        else { return nil }
-        return (operation, key)
-    }
-
-    /// Returns the plan of request `number` if it is an EXEC, and whether its reply is discarded.
-    func pendingExec(_ number: UInt64) -> (plan: ExecPlan, isSuppressed: Bool)? {
-        guard let index = index(of: number), case .exec(let plan) = parts[index].format else {
-            return nil
-        }
-        return (plan, parts[index].isSuppressed)
-    }
+    /// Returns the part of request `number` if it is waiting for its result.
+    func waiting(_ number: UInt64) -> Part? { index(of: number).map { parts[$0] } }
 
     /// True if any GREP in the queue is still running.
     var waitsForGrep: Bool {
@@ -292,8 +313,40 @@ struct ReplyQueue {
     /// The queue entry at the given offset from the oldest one.
     subscript(position: Int) -> Part { parts[head + position] }
 
-    /// Removes the oldest `count` queue entries.
+    /// Adds the oldest `count` parts to the reply of a command with several keys. MGET values are
+    /// written even before the command is complete.
+    ///
+    /// - Parameter total: The number of the command's keys, unless these parts are its last.
+    /// - Returns: The failure of a key, if a part of the reply has already been written.
+    mutating func combine(_ count: Int, of total: Int?, into output: inout IOBuffer)
+        -> GrepvineFailure?
+    {
+        let hasSentHeader = combined.parts > 0 && combined.failure == nil
+        for index in head..<head + count { combined.add(parts[index].result) }
+        defer { if total == nil { combined = MultiKeyResult() } }
+        switch (parts[head].format, combined.failure) {
+        case (.values, nil):
+            if !hasSentHeader { output.appendArrayHeader(total ?? count) }
+            let version = parts[head].version
+            for position in 0..<count {
+                withValue(at: position) { ReplyEncoder.appendStringValue($0, version, to: &output) }
+            }
+        case (.values, let failure?) where hasSentHeader: return failure
+        case _ where total != nil: break
+        case (_, _?): if let error = combined.error { output.appendError(error) }
+        case (.ok, nil), (.watch, nil): output.appendOK()
+        default: output.appendInteger(combined.existed)
+        }
+        return nil
+    }
+
+    /// Removes the oldest `count` queue entries, whose results have been written.
     mutating func remove(_ count: Int) {
+        invariant(count == readyParts, "\(count) parts are written, but \(readyParts) are ready")
+        discard(count)
+    }
+
+    private mutating func discard(_ count: Int) {
         for index in head..<head + count {
             bytes -= parts[index].size
             countMemory(at: index, sign: -1)
@@ -314,10 +367,17 @@ struct ReplyQueue {
             parts.removeFirst(head)
             head = 0
         }
+        guard isEmpty else { return }
+        barrier = nil
+        invariant(
+            bytes | resultBytes | encodedBytes | sharedBytes | recordCount | fullyQueuedCommands
+                == 0,
+            rule: "W6",
+            "an empty reply queue accounts for \([bytes, resultBytes, encodedBytes]) bytes")
     }
 
     /// Empties the queue. Results that arrive later for the removed requests are ignored.
-    mutating func removeAll() { remove(count) }
+    mutating func removeAll() { discard(count) }
 
     /// Frees the buffers that are not in use.
     mutating func shrink() {

@@ -136,14 +136,6 @@ package struct IOBuffer: ~Copyable {
         text.withUTF8 { append(UnsafeRawBufferPointer($0)) }
     }
 
-    /// Inserts `bytes` in front of the readable bytes.
-    package mutating func prepend(_ bytes: [UInt8]) {
-        var combined = IOBuffer(capacity: bytes.count + count)
-        combined.append(bytes)
-        combined.append(UnsafeRawBufferPointer(readable))
-        self = combined
-    }
-
     package mutating func append(_ byte: UInt8) {
         reserve(1)
         base.unsafelyUnwrapped.storeBytes(of: byte, toByteOffset: tail, as: UInt8.self)

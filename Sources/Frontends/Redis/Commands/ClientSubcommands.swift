@@ -113,12 +113,10 @@ enum ClientSubcommands {
         _ client: RedisCommandContext, _ mode: String, _ output: inout IOBuffer
     ) {
         switch mode {
-        case "OFF": client.replySuppression = .allCommands
-        case "SKIP":
-            if case .allCommands = client.replySuppression { return }
-            client.replySuppression = .nextCommand(isNew: true)
+        case "OFF": client.setReplyMode(.off)
+        case "SKIP": client.setReplyMode(.skipsNext)
         case "ON":
-            client.replySuppression = .none
+            client.setReplyMode(.on)
             client.reply(&output) { $0.appendOK() }
         default: client.reply(error: "ERR syntax error", &output)
         }

@@ -88,7 +88,7 @@ enum ConnectionCommands {
         node.stopTracking(client.id)
         client.commandStats.forget(client.id)
         client.logOut(node: node)
-        client.replySuppression = .none
+        client.setReplyMode(.on)
         client.reply(&output) { $0.appendSimpleString("RESET") }
     }
 

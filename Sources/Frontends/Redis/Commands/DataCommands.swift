@@ -76,7 +76,7 @@ enum DataCommands {
                     && node.mayBeChunked(arguments[1], readBy: client.id)
             client.submit(
                 PendingCommand(
-                    needsPaxos ? .atomic(command, key: 1) : .get,
+                    needsPaxos ? .atomic(command) : .get,
                     .readCommand(command, of: GrepvineKey(Array(arguments[1])))),
                 arguments, node: node, output: output)
         }
@@ -117,7 +117,7 @@ enum DataCommands {
                 output: output)
         }
         client.submit(
-            PendingCommand(.atomic(command, key: 1), command.writeFormat),
+            PendingCommand(.atomic(command), command.writeFormat),
             arguments, node: node, output: output)
     }
 

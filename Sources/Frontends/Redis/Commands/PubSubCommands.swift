@@ -67,7 +67,7 @@ enum PubSubCommands {
             else {
                 return client.reply(error: "ERR too many subscriptions", &output)
             }
-            node.subscribe(client.id, to: kind, Array(name))
+            node.pubSub.subscribe(client.id, to: kind, Array(name), node.context, node.replica)
             client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
             confirm(client, kind, "subscribe", Array(name), node, &output)
         }

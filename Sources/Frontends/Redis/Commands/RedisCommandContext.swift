@@ -31,14 +31,11 @@ struct RedisCommandContext {
         nonmutating _modify { yield &connection.state }
     }
 
-    var replySuppression: ReplySuppression {
-        get { connection.replySuppression }
-        nonmutating set { connection.replySuppression = newValue }
-    }
+    func setReplyMode(_ mode: ReplyQueue.Mode) { connection.queue.setMode(mode) }
 
     /// Returns the keys that a command may list or count for the client; nil for all keys.
     func scope(of command: RESPArguments) -> KeyScope? {
-        connection.caller.isUnrestricted ? nil : connection.caller.scope(for: rule(of: command))
+        connection.gate.caller.isUnrestricted ? nil : caller.scope(for: rule(of: command))
     }
 
     /// Returns the ACL rule of a known command or subcommand.
@@ -72,8 +69,8 @@ struct RedisCommandContext {
     ///
     /// - Parameter isBarrier: Whether later commands wait for the reply.
     func reserveReply(_ format: ReplyFormat, size: Int = 0, isBarrier: Bool = false) -> RequestID {
-        let request = RequestID(session: id, number: connection.queue.nextNumber)
-        if isBarrier { connection.barrierRequest = request.number }
+        let request = connection.nextRequest
+        if isBarrier { connection.queue.setBarrier(at: request.number) }
         connection.queue.append(format, connection.state.version, size: size)
         return request
     }
@@ -86,9 +83,7 @@ struct RedisCommandContext {
 
     /// Sends the request for a reply that was reserved with `reserveReply`.
     func submit(_ request: Request, _ id: RequestID, node: Node) {
-        connection.waitForZone(after: request, id, node: node)
-        let request = state.tracking == nil ? request : connection.tracked(request, id, node: node)
-        node.handle(.request(request, id, deadline: nil), at: node.now)
+        connection.submit(request, id, node: node)
     }
 
     /// Writes the reply to EXEC, given the replies of its transaction.
@@ -111,7 +106,7 @@ struct RedisCommandContext {
 
     /// Returns the error for EXEC if the caller may no longer run one of the queued commands.
     func refusal(ofQueued commands: [[[UInt8]]], node: Node) -> String? {
-        connection.refusal(ofQueued: commands, node: node)
+        connection.gate.refusal(ofQueued: commands, node: node)
     }
 
     /// Closes the connection once the pending replies are sent.

@@ -34,20 +34,11 @@ enum TransactionCommands {
         },
     ]
 
-    /// Validates a command received after MULTI and queues it. A rejected command makes the next
-    /// EXEC fail.
+    /// Queues a command that was admitted after MULTI. A rejected command makes the next EXEC fail.
     static func enqueue(
-        _ client: RedisCommandContext, _ spec: RESPCommandSpec?, _ arguments: RESPArguments,
-        unknown: @autoclosure () -> String, node: Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ spec: RESPCommandSpec, _ arguments: RESPArguments,
+        node: Node, output: inout IOBuffer
     ) {
-        guard let spec else { return rejectAndAbort(client, unknown(), &output) }
-        guard spec.accepts(arguments: arguments.count) else {
-            return rejectAndAbort(
-                client, "ERR wrong number of arguments for '\(spec.name)' command", &output)
-        }
-        if let error = ClusterCommands.redirection(spec, arguments, isQueued: true, node) {
-            return rejectAndAbort(client, error, &output)
-        }
         if let form = spec.access.form(count: arguments.count, { Array(arguments[$0]) }),
             form.traits.contains(.noMulti)
         {

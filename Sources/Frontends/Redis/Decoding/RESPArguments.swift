@@ -27,8 +27,4 @@ package struct RESPArguments: RandomAccessCollection {
         let range = ranges[index]
         return UnsafeRawBufferPointer(start: start + Int(range.offset), count: Int(range.count))
     }
-
-    /// A copy of the argument ranges, for resuming the command later, when its bytes may have
-    /// moved.
-    package var savedRanges: [RESPArgumentRange] { Array(ranges) }
 }

@@ -31,13 +31,13 @@ package struct RESPLimits: Hashable, Sendable {
 
 /// A handle to a fully parsed command. Get its arguments from `RESPCommandDecoder.arguments(of:)`.
 package struct RESPCommand {
-    let base: UnsafeMutablePointer<UInt8>
+    var base: UnsafeMutablePointer<UInt8>
     let first: Int
     /// The number of arguments, including the command name. Zero means an empty line or empty
     /// array, which the caller consumes without replying.
     package let count: Int
     /// The encoded size of the command, in bytes. The caller consumes this many.
-    package let length: Int
+    package internal(set) var length: Int
 }
 
 /// The result of trying to decode one RESP command.
