@@ -59,7 +59,9 @@ struct TimeSliceTests {
     @Test("a burst of messages to many subscribers is delivered in order over several turns")
     func fanOut() {
         func publish(on node: Node) {
-            for client in UInt64(1)...1000 { node.subscribe(client, to: .channel, [1]) }
+            for client in UInt64(1)...1000 {
+                node.pubSub.subscribe(client, to: .channel, [1], node.context, node.replica)
+            }
             for number in UInt8(0)..<53 {
                 node.pubSub.publish([number], to: [1], nil, node.context)
             }

@@ -104,7 +104,9 @@ final class TestNode {
         case .decode(let task, let id): node.context.perform(.reply(task(), id))
         case .compress(let job): node.handle(.compressed(job.run()), at: now)
         case .execute(let task):
-            let execution = task.perform(clock: nil) { node.localValue(of: $0) }
+            let execution = task.perform(clock: nil) {
+                node.replica.localValue(of: $0, node.context)
+            }
             node.handle(.executed(execution, task.id), at: now)
         case .cancelExecution, .discard: break
         case .match(let command): matcher.submit(command)

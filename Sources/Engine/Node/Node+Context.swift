@@ -43,9 +43,6 @@ extension Node {
         return context.now
     }
 
-    /// Whether the node has learned the cluster time since it started.
-    package var knowsClusterTime: Bool { context.time.isKnown }
-
     /// Converts the machine's clock readings to the cluster's wall time, without advancing the
     /// node.
     package func wall(at raw: MonotonicAndWallTime) -> GrepvineTime {

@@ -3,7 +3,7 @@ package import GrepvineDistCore
 import GrepvineGossip
 import GrepvineQueries
 package import GrepvineReplication
-package import GrepvineServices
+import GrepvineServices
 package import GrepvineStorage
 package import GrepvineTransport
 
@@ -60,11 +60,6 @@ extension Node {
         dispatchEvents()
         startQueuedTransactions()
         resumeDeferredReads()
-    }
-
-    /// Returns this node's copy of a key or chunk, for a `TransactionTask`.
-    package func localValue(of key: GrepvineKey) -> StoredValue? {
-        replica.localValue(of: key, context)
     }
 
     /// Number of clients that are waiting in a blocking command such as BLPOP.
@@ -138,34 +133,8 @@ extension Node {
     }
 }
 
-/// The only ways in which front ends and the runtime change the local replica.
+/// Entry points that involve the local replica.
 extension Node {
-    /// Reads from the local store if the consistency level needs no other replica. The record is
-    /// valid until the next mutation.
-    @inline(__always)
-    package func readLocally(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        level: GrepvineConsistency?
-    ) -> LocalReplica.LocalRead {
-        replica.readLocally(key, partition, hash, level: level, context)
-    }
-
-    /// Writes to the local store if this node is the key's only owner.
-    @inline(__always)
-    package func writeLocally(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, expiry: GrepvineTime?, level: GrepvineConsistency?
-    ) -> LocalReplica.LocalWrite {
-        replica.writeLocally(
-            key, partition, hash, value: value, expiry: expiry, level: level, context)
-    }
-
-    /// Whether a GET or SET accesses the local store immediately, which makes prefetching
-    /// worthwhile.
-    package func accessesStoreImmediately(readingAt level: GrepvineConsistency?) -> Bool {
-        replica.accessesStoreImmediately(readingAt: level, context)
-    }
-
     /// Serves a frame from a client that coordinates its own reads and writes.
     ///
     /// - Parameter served: The number of items served before an earlier call for this frame paused.
@@ -206,18 +175,6 @@ extension Node {
         dispatchEvents()
     }
 
-    /// Subscribes a client, and collects keyspace notifications if the subscription needs them.
-    package func subscribe(
-        _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8]
-    ) {
-        pubSub.subscribe(client, to: kind, name, context, replica)
-    }
-
-    /// Starts a request that the front end has authorised.
-    package func submit(_ request: SubscriptionRequest, by caller: Caller, _ id: RequestID) {
-        pubSub.handle(request, caller.permissions, id, context, replica)
-    }
-
     /// Validates the handshake of a peer or client and returns the reply.
     package func handleHello(
         _ hello: HandshakeHello, from address: String
@@ -245,31 +202,6 @@ extension Node {
         _ body: (LocalReplica, NodeContext) -> Value
     ) -> Value {
         body(replica, context)
-    }
-}
-
-// The write-ahead log and checkpoints.
-extension Node {
-    /// Calls `body` with the bytes appended to the log since the last call.
-    package func drainLog(
-        _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
-    ) {
-        replica.drainLog(body)
-    }
-
-    /// Reports that the log has been synced up to an earlier value of `store.logEnd`.
-    package func recordSync(upTo position: LogPosition) {
-        replica.recordSync(upTo: position)
-    }
-
-    /// Compacts until a log file can be deleted, if at least `minDeadBytes` can be reclaimed.
-    package func compactForLogSpace(minDeadBytes: Int) {
-        replica.compactForLogSpace(minDeadBytes: minDeadBytes)
-    }
-
-    /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
-    package func makeCheckpoint() -> (checkpoint: Checkpoint, freed: [UInt64]) {
-        replica.makeCheckpoint(context)
     }
 
     /// Reports that a checkpoint is on disk.

@@ -392,7 +392,8 @@ package struct RPCSession {
             return deliver(.failure(error), header.requestID, node: node, output: &output)
         }
         if case .subscription(let step) = request {
-            return node.submit(step, by: authorization.caller, id)
+            return node.pubSub.handle(
+                step, authorization.caller.permissions, id, node.context, node.replica)
         }
         if case .job(let job) = request { return node.submit(job, by: authorization.caller, id) }
         if case .access(let change) = request {

@@ -39,7 +39,7 @@ package struct TransactionTask: Sendable {
     ///
     /// - Parameters:
     ///   - clock: Returns the CPU time of the thread in nanoseconds. A jump cancels the run.
-    ///   - localValue: Calls `Node.localValue(of:)` with exclusive access to the node.
+    ///   - localValue: Calls `LocalReplica.localValue` with exclusive access to the node.
     package func perform(
         clock: (@Sendable () -> Int64)?, localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionExecution {

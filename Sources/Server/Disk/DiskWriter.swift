@@ -239,7 +239,7 @@ final class DiskWriter {
     private func reclaimDiskSpace(_ node: Node, now: Instant) {
         waitForDiskThreads(node, now: now)
         guard !hasFailed, !isHalted, wal.isReserveLow, wal.checkpointRetry == nil else { return }
-        node.compactForLogSpace(minDeadBytes: 512 << 10)
+        node.replica.compactForLogSpace(minDeadBytes: 512 << 10)
         guard node.replica.wantsCheckpoint(node.context), announcedState(node) == nil else {
             return
         }
@@ -353,7 +353,7 @@ final class DiskWriter {
     private func makeCheckpoint(isClosed: Bool, _ node: Node) -> (
         checkpoint: Checkpoint, freed: [UInt64]
     ) {
-        var (checkpoint, freed) = node.makeCheckpoint()
+        var (checkpoint, freed) = node.replica.makeCheckpoint(node.context)
         checkpoint.machineBootID = WriteAheadLog.machineBootID
         checkpoint.wasSynced = wal.policy == .always
         checkpoint.wasCleanShutdown = isClosed

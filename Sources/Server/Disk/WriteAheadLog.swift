@@ -247,9 +247,9 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     /// Writes newly appended records to their files. An error is fatal: the pending replies must
     /// not be sent.
     func write(_ node: Node) throws(DataDirectoryError) {
-        if let position = syncedEnd.take() { node.recordSync(upTo: position) }
+        if let position = syncedEnd.take() { node.replica.recordSync(upTo: position) }
         var failed: DataDirectoryError?
-        node.drainLog { serial, offset, bytes in
+        node.replica.drainLog { serial, offset, bytes in
             guard failed == nil, let descriptor = descriptors[serial] else { return }
             unsynced.insert(serial)
             bytesWritten += UInt64(bytes.count)

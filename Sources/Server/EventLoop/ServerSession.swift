@@ -123,7 +123,7 @@ final class ServerSession {
 
     /// Whether requests have their replies and are not yet in the node's metrics.
     var hasAnsweredRequests: Bool {
-        resp?.hasAnsweredRequests ?? !(rpc?.answered.isEmpty ?? http?.answered.isEmpty ?? true)
+        !(resp?.answered.isEmpty ?? rpc?.answered.isEmpty ?? http?.answered.isEmpty ?? true)
     }
 
     /// Ends the timing of the requests whose replies have just been written.
@@ -131,13 +131,9 @@ final class ServerSession {
     /// - Parameter durableEnd: The offset in the output after which replies wait for an fsync.
     func recordAnsweredRequests(in metrics: inout OperationMetrics, durableEnd: UInt64 = .max) {
         let (now, end) = (SystemClock.instant(), durableEnd == .max ? 0 : connection.outputEnd)
-        if let resp {
-            resp.recordAnsweredRequests(
-                in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
-        } else {
-            rpc?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
-            http?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
-        }
+        resp?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
+        rpc?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
+        http?.answered.record(in: &metrics, at: now, outputEnd: end, durableEnd: durableEnd)
     }
 
     var frontend: Frontend { resp != nil ? .resp : http != nil ? .http : .rpc }

@@ -82,7 +82,7 @@ final class TransactionThread: Sendable {
 extension GrepvineServer {
     func execute(_ task: TransactionTask) {
         transactionThread.start(task, gate: gate) { [unowned self] key in
-            let value = node.localValue(of: key)
+            let value = node.replica.localValue(of: key, node.context)
             // A read that finds a corrupt record starts a recovery.
             if !node.context.isDrained { wakeup.signal() }
             return value

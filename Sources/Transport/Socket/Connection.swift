@@ -36,19 +36,8 @@ package final class Connection {
     /// The socket's file descriptor, or -1 after `close`.
     package private(set) var descriptor: Int32
     package let peer: SocketAddress
-    private var received = IOBuffer()
-    private var unsent = IOBuffer()
-
-    package var input: IOBuffer {
-        _read { yield received }
-        _modify { yield &received }
-    }
-
-    package var output: IOBuffer {
-        _read { yield unsent }
-        _modify { yield &unsent }
-    }
-
+    package var input = IOBuffer()
+    package var output = IOBuffer()
     /// The maximum number of unconsumed bytes in the input buffer. Reading stops at this limit.
     package let inputLimit: Int
     /// The limit on unsent output, in bytes. The caller enforces it; see `isOverOutputLimit`.
@@ -224,20 +213,20 @@ extension Connection {
     package var writeInterest: PollInterest { isInProcess ? .read : .write }
 
     private func fill(from pipe: MemoryPipe, atMost allowed: Int) -> FillResult {
-        let result = pipe.read(into: &received, atMost: allowed)
+        let result = pipe.read(into: &input, atMost: allowed)
         if case .read(let count) = result { bytesReceived &+= UInt64(count) }
         return result
     }
 
     private func flush(to pipe: MemoryPipe, upTo end: UInt64) -> FlushResult {
-        if received.count < inputLimit { pipe.resumeReading() }
-        guard !unsent.isEmpty else { return .done }
-        let count = Int(min(UInt64(unsent.count), end - min(end, bytesSent)))
-        guard let sent = pipe.write(UnsafeRawBufferPointer(rebasing: unsent.readable[..<count]))
+        if input.count < inputLimit { pipe.resumeReading() }
+        guard !output.isEmpty else { return .done }
+        let count = Int(min(UInt64(output.count), end - min(end, bytesSent)))
+        guard let sent = pipe.write(UnsafeRawBufferPointer(rebasing: output.readable[..<count]))
         else { return .failed(EPIPE) }
-        unsent.consume(sent)
+        output.consume(sent)
         bytesSent += UInt64(sent)
-        return sent < count ? .wouldBlock : unsent.isEmpty ? .done : .withheld
+        return sent < count ? .wouldBlock : output.isEmpty ? .done : .withheld
     }
 }
 
@@ -278,7 +267,7 @@ extension Connection {
 
     private func fillTLS(size: Int) -> FillResult {
         guard let tls else { return detectTLS(size: size) }
-        let result = tls.fill(&received, size: size)
+        let result = tls.fill(&input, size: size)
         mayHaveMoreInput = tls.mayHaveMoreInput
         if case .read(let count) = result { bytesReceived &+= UInt64(count) }
         if case .failed(let code) = result { _ = recordError(code) }
@@ -300,13 +289,13 @@ extension Connection {
     }
 
     private func flushTLS(upTo end: UInt64) -> FlushResult {
-        guard let tls else { return unsent.isEmpty ? .done : .withheld }
-        let pending = unsent.readable
+        guard let tls else { return output.isEmpty ? .done : .withheld }
+        let pending = output.readable
         let count = Int(min(UInt64(pending.count), end - min(end, bytesSent)))
         let sent = tls.send(UnsafeRawBufferPointer(start: pending.baseAddress, count: count))
         guard sent >= 0 else { return .failed(recordError(Int32(-sent))) }
-        unsent.consume(sent)
+        output.consume(sent)
         bytesSent += UInt64(sent)
-        return tls.hasBacklog ? .wouldBlock : unsent.isEmpty ? .done : .withheld
+        return tls.hasBacklog ? .wouldBlock : output.isEmpty ? .done : .withheld
     }
 }

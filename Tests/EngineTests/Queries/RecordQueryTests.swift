@@ -67,7 +67,7 @@ struct RecordQueryTests {
         for number in 0..<300 where number % 5 != 0 {
             model.store(RecordModel.key(number), [Line(number + 1)], age: number % 9)
         }
-        model.test.cluster.nodes[1].node.compactForLogSpace(minDeadBytes: 1)
+        model.test.cluster.nodes[1].node.replica.compactForLogSpace(minDeadBytes: 1)
         #expect(model.statistics.copiedBytes > 0)
         model.checkAll()
     }

@@ -118,7 +118,9 @@ struct LostRecordsTests {
         var node = Self.node(log, owners: 2)
         if restartsAgain {
             log = try Self.log(lost: [2], isMissed: true)
-            (log.checkpoint, log.mayLackUnsyncedRecords) = (node.makeCheckpoint().checkpoint, false)
+            (log.checkpoint, log.mayLackUnsyncedRecords) = (
+                node.replica.makeCheckpoint(node.context).checkpoint, false
+            )
             node = Self.node(log, owners: 2)
         }
         if isChunkFound { _ = node.replica.mergeAsSoleOwner(batch: [Self.history[2]], [], .repair) }
@@ -187,7 +189,7 @@ struct LostRecordsTests {
         let (recovering, hasVotes) = (node.replica.recoveringCount, node.context.votes != nil)
         #expect(recovering == (votes ? 0 : Partition.count) && hasVotes == votes)
         // A restart without the flag must go on recovering.
-        let isComplete = node.makeCheckpoint().checkpoint.isComplete
+        let isComplete = node.replica.makeCheckpoint(node.context).checkpoint.isComplete
         #expect(isComplete == votes)
     }
 }

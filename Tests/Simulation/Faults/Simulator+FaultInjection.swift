@@ -201,7 +201,7 @@ extension Simulator {
         let members = machinesInService
         let majority = members.count / 2 + 1
         guard blackouts > 0,
-            members.count(where: { $0.process?.node.knowsClusterTime == true }) < majority
+            members.count(where: { $0.process?.node.context.time.isKnown == true }) < majority
         else { return false }
         let errors = members.filter { $0.index != machine.index }.map { $0.clockError(at: now) }
         return !errors.contains { earliest in

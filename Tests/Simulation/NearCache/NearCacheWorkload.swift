@@ -234,7 +234,9 @@ extension NearCacheWorkload {
 
     private var isClusterTimeLagging: Bool {
         simulator.machinesInService.contains { machine in
-            guard let process = machine.process, process.node.knowsClusterTime else { return false }
+            guard let process = machine.process, process.node.context.time.isKnown else {
+                return false
+            }
             return process.node.wall(at: simulator.clocks(of: machine)) + simulator.checker.skew
                 < simulator.wall
         }

@@ -74,9 +74,9 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     }
 
     private func append(_ node: Node) {
-        if let position = syncedEnd.take() { node.recordSync(upTo: position) }
+        if let position = syncedEnd.take() { node.replica.recordSync(upTo: position) }
         defer { writtenEnd = node.store.logEnd }
-        node.drainLog { serial, offset, bytes in
+        node.replica.drainLog { serial, offset, bytes in
             precondition(files[serial]?.bytes.count == offset, "a gap in file \(serial)")
             files[serial]?.bytes += bytes
         }
@@ -101,7 +101,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     }
 
     private func replaceCheckpoint(of node: Node, leavesFiles: Bool) {
-        var (newCheckpoint, freed) = node.makeCheckpoint()
+        var (newCheckpoint, freed) = node.replica.makeCheckpoint(node.context)
         newCheckpoint.wasSynced = isSynced
         newCheckpoint.machineBootID = machineBootID
         (checkpoint, mayLackUnsyncedRecords) = (newCheckpoint, false)

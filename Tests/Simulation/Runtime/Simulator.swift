@@ -201,7 +201,9 @@ final class Simulator {
         case .compress(let machine, let boot, let job): compress(machine, boot: boot, job)
         case .execute(let machine, let boot, let task):
             drive(machine, boot: boot) { node, now in
-                let execution = task.perform(clock: nil) { node.localValue(of: $0) }
+                let execution = task.perform(clock: nil) {
+                    node.replica.localValue(of: $0, node.context)
+                }
                 node.handle(.executed(execution, task.id), at: now)
             }
         case .request(let machine, let operation): receive(request: operation, at: machine)
