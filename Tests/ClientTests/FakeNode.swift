@@ -238,7 +238,7 @@ final class FakeNode: @unchecked Sendable {
             return send(.pong, 0, pong.encoded(), on: connection, epoch: epoch)
         }
         if FrameKind(rawValue: header.kind) == .missedWrite {
-            return MissedWriteMessage(decoding: body).map(missed.add) ?? close(token)
+            return MissedWriteMessage(decoding: body.bytes).map(missed.add) ?? close(token)
         }
         if let frame = ownerFrame(header, body, token) { return handle(frame, connection) }
         if [.writeBatch, .versionBatch, .readBatch].contains(FrameKind(rawValue: header.kind)) {

@@ -34,7 +34,7 @@ extension MessageKind {
     }
 
     private static let pageWithSkippedKeys = {
-        var message = RecoveryPullReplyMessage(.page, next: 4, horizon: .none)
+        var message = RecoveryPullReplyMessage(status: .page, next: 4, horizon: .none)
         (message.isServingClients, message.skippedKeys) = (true, [1, .max])
         return message
     }()
@@ -43,12 +43,12 @@ extension MessageKind {
         MessageKind(
             name: "pull with a purpose",
             samples: [pull(.recovery, nil), pull(.copy, []), pull(.catchUp, [1, .max])]
-        ) { RecoveryPullMessage(decoding: $0)?.encoded() },
+        ) { RecoveryPullMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "pullReply for a move",
             samples: [
-                RecoveryPullReplyMessage(.differs, horizon: .none).encoded(),
-                RecoveryPullReplyMessage(.draining, horizon: .none).encoded(),
+                RecoveryPullReplyMessage(status: .differs, horizon: .none).encoded(),
+                RecoveryPullReplyMessage(status: .draining, horizon: .none).encoded(),
                 pageWithSkippedKeys.encoded(),
             ]
         ) { bytes in
@@ -58,20 +58,21 @@ extension MessageKind {
         },
         MessageKind(
             name: "rebalanceReport", samples: [RebalanceReport().encoded(), report.encoded()]
-        ) { RebalanceReport(decoding: $0)?.encoded() },
+        ) { RebalanceReport(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "registerRequest",
             samples: [
-                RegisterRequest(.read).encoded(), RegisterRequest(.prepare, promise).encoded(),
+                RegisterRequest(phase: .read).encoded(),
+                RegisterRequest(phase: .prepare, votes: promise).encoded(),
             ]
-        ) { RegisterRequest(decoding: $0)?.encoded() },
+        ) { RegisterRequest(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "flush",
             samples: [
                 FlushMessage.fence(onlyDatabase: nil), .fence(onlyDatabase: 3), .cancel,
                 .drop(upTo: HybridTimestamp(rawValue: 7)),
             ].map { $0.encoded() }
-        ) { FlushMessage(decoding: $0)?.encoded() },
+        ) { FlushMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "pubSubStatus",
             samples: [
@@ -80,19 +81,19 @@ extension MessageKind {
                     filter: .writes
                 ).encoded()
             ]
-        ) { PubSubStatusMessage(decoding: $0)?.encoded() },
+        ) { PubSubStatusMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "jobNotice",
             samples: [[], [.init(version: promise.promised, original: .zero)]].map {
                 JobNotice(rewrites: $0).encoded()
             }
-        ) { JobNotice(decoding: $0)?.encoded() },
+        ) { JobNotice(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "registerReply",
             samples: [RegisterReply(nil).encoded(), RegisterReply(promise).encoded()]
-        ) { RegisterReply(decoding: $0)?.encoded() },
+        ) { RegisterReply(decoding: $0.bytes)?.encoded() },
         MessageKind(name: "statusQuery", samples: [[0], [1], [2]]) {
-            StatusQueryMessage(decoding: $0)?.encoded()
+            StatusQueryMessage(decoding: $0.bytes)?.encoded()
         },
     ]
 }

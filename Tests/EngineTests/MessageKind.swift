@@ -62,7 +62,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [false, true].map {
                 PromiseReleaseMessage(ballot: version, key: record.key, willRetry: $0).encoded()
             }
-        ) { PromiseReleaseMessage(decoding: $0)?.encoded() },
+        ) { PromiseReleaseMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "outcomeQuery",
             samples: [nil, version].map {
@@ -71,14 +71,14 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 )
                 .encoded()
             }
-        ) { ForwardedCommandOutcomeQuery(decoding: $0)?.encoded() },
+        ) { ForwardedCommandOutcomeQuery(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "outcomeReply",
             samples: [
                 .rejected, .unknown, .accepted(version, response: []),
                 .accepted(version, response: [1, 2, 3]),
             ].map { (reply: OutcomeReply) in reply.encoded() }
-        ) { OutcomeReply(decoding: $0)?.encoded() },
+        ) { OutcomeReply(decoding: $0.bytes)?.encoded() },
     ]
 
     private static let writeReply = MessageKind(
@@ -88,7 +88,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             .notOwner(epoch: 9),
             .overloaded, .refused(.badRequest),
         ].map { WriteReplyMessage($0).encoded() }
-    ) { WriteReplyMessage(decoding: $0)?.encoded() }
+    ) { WriteReplyMessage(decoding: $0.bytes)?.encoded() }
 
     private static let read = MessageKind(
         name: "read",
@@ -105,7 +105,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             MissedWriteMessage(owner: NodeID(high: 1, low: 2), version: version, key: record.key)
                 .encoded()
         ]
-    ) { MissedWriteMessage(decoding: $0)?.encoded() }
+    ) { MissedWriteMessage(decoding: $0.bytes)?.encoded() }
 
     private static let readReply = MessageKind(
         name: "readReply",
@@ -116,7 +116,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             ReplicaReadReply(record, at: GrepvineTime(milliseconds: 1)),
             ReplicaReadReply(record, at: GrepvineTime(milliseconds: 10), isRecovering: true),
         ].map { ReadReplyMessage($0).encoded() }
-    ) { ReadReplyMessage(decoding: $0)?.encoded() }
+    ) { ReadReplyMessage(decoding: $0.bytes)?.encoded() }
 
     private static func notices(_ keys: [GrepvineKey]) -> [UInt8] {
         var bytes: [UInt8] = []
@@ -138,7 +138,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                         expectedDifferences: 8)
                 ).encoded(),
             ]
-        ) { SketchMessage(decoding: $0)?.encoded() },
+        ) { SketchMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "sketchReply",
             samples: [
@@ -149,14 +149,14 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                         CodedSymbol(sum: .max, checksum: 0, count: 1 << 40),
                     ], first: 9, entries: 400),
             ].map { (message: SketchReplyMessage) in message.encoded() }
-        ) { SketchReplyMessage(decoding: $0)?.encoded() },
+        ) { SketchReplyMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "fetch",
             samples: [
                 .first([5, .max], horizons), .first([], noHorizons), .next, .done,
                 .ended(.storeFull),
             ].map { (message: AntiEntropyFetchMessage) in message.encoded() }
-        ) { AntiEntropyFetchMessage(decoding: $0)?.encoded() },
+        ) { AntiEntropyFetchMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "fetchReply",
             samples: [.page, .last, .unknownExchange].map {
@@ -173,11 +173,11 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         },
         MessageKind(
             name: "offer", samples: [AntiEntropyOfferMessage([1, 2, .max]).encoded()]
-        ) { AntiEntropyOfferMessage(decoding: $0)?.encoded() },
+        ) { AntiEntropyOfferMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "behind",
             samples: [ReplicaBehindMessage(NodeID(high: 1, low: 2), partitions).encoded()]
-        ) { ReplicaBehindMessage(decoding: $0)?.encoded() },
+        ) { ReplicaBehindMessage(decoding: $0.bytes)?.encoded() },
     ]
 
     private static let tombstoneGC = [
@@ -186,18 +186,25 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [0, 77, .max].map {
                 WatermarkReplyMessage(HybridTimestamp(rawValue: $0)).encoded()
             }
-        ) { WatermarkReplyMessage(decoding: $0)?.encoded() },
+        ) { WatermarkReplyMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "horizonPropose",
-            samples: [HorizonProposeMessage(partitions.elements[3], version.clock).encoded()]
-        ) { HorizonProposeMessage(decoding: $0)?.encoded() },
+            samples: [
+                HorizonProposeMessage(partition: partitions.elements[3], limit: version.clock)
+                    .encoded()
+            ]
+        ) { HorizonProposeMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "horizonAck",
-            samples: [HorizonAckMessage(nil).encoded(), HorizonAckMessage(digest).encoded()]
-        ) { HorizonAckMessage(decoding: $0)?.encoded() },
+            samples: [
+                HorizonAckMessage(digest: nil).encoded(),
+                HorizonAckMessage(digest: digest).encoded(),
+            ]
+        ) { HorizonAckMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
-            name: "horizonSynced", samples: [HorizonSyncedMessage(partitions.elements[3]).encoded()]
-        ) { HorizonSyncedMessage(decoding: $0)?.encoded() },
+            name: "horizonSynced",
+            samples: [HorizonSyncedMessage(partition: partitions.elements[3]).encoded()]
+        ) { HorizonSyncedMessage(decoding: $0.bytes)?.encoded() },
     ]
 
     private static let sync = [
@@ -210,7 +217,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     .leaves(partitions.elements.map { .init(partition: $0, hash: 9) })
                 ).encoded(),
             ]
-        ) { MerkleCompareMessage(decoding: $0)?.encoded() },
+        ) { MerkleCompareMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "merkleCompareReply",
             samples: [
@@ -218,7 +225,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 MerkleCompareReplyMessage.branches((0..<32).map { $0 << 40 }).encoded(),
                 MerkleCompareReplyMessage.differing(partitions.elements).encoded(),
             ]
-        ) { MerkleCompareReplyMessage(decoding: $0)?.encoded() },
+        ) { MerkleCompareReplyMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "pull",
             samples: [
@@ -227,16 +234,17 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     horizon: horizon
                 ).encoded()
             ]
-        ) { RecoveryPullMessage(decoding: $0)?.encoded() },
+        ) { RecoveryPullMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "pullReply",
             samples: [
-                RecoveryPullReplyMessage(.equal, horizon: horizon).encoded(),
-                RecoveryPullReplyMessage(.notOwner, isRecovering: true, horizon: .none).encoded(),
-                RecoveryPullReplyMessage(.page, next: 7, horizon: horizon).encoded(
+                RecoveryPullReplyMessage(status: .equal, horizon: horizon).encoded(),
+                RecoveryPullReplyMessage(status: .notOwner, isRecovering: true, horizon: .none)
+                    .encoded(),
+                RecoveryPullReplyMessage(status: .page, next: 7, horizon: horizon).encoded(
                     with: record.encoded()),
                 RecoveryPullReplyMessage(
-                    .page, horizon: horizon,
+                    status: .page, horizon: horizon,
                     evictions: EvictionList(
                         floor: horizon.limit, entries: [(name: 7, clock: horizon.stable)])
                 ).encoded(with: record.encoded()),
@@ -303,16 +311,16 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 GrepOpenMessage(partitions: partitions, after: nil, query: minimumVersionQuery),
                 allowingStale, confirming,
             ].map { $0.encoded() }
-        ) { GrepOpenMessage(decoding: $0)?.encoded() },
+        ) { GrepOpenMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "grepBatch",
             samples: [
-                GrepBatchMessage(.overloaded).encoded(),
+                GrepBatchMessage(state: .overloaded).encoded(),
                 GrepBatchMessage(
-                    .complete, hits: [GrepHit(key: "k", version: version, matchingLines: 2)]
+                    state: .complete, hits: [GrepHit(key: "k", version: version, matchingLines: 2)]
                 ).encoded(),
                 GrepBatchMessage(
-                    number: 3, .inProgress,
+                    number: 3, state: .inProgress,
                     skipped: SkippedPartitions(
                         unavailable: partitions, stale: PartitionSet([Partition(number: 9)]),
                         missingKeys: [record.key, GrepvineKey([0]), "k"]),
@@ -328,14 +336,14 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     ]
                 ).encoded(),
             ]
-        ) { GrepBatchMessage(decoding: $0)?.encoded() },
+        ) { GrepBatchMessage(decoding: $0.bytes)?.encoded() },
     ]
 
     private static let keys = [
         MessageKind(
             name: "projectedRead",
             samples: [ProjectedReadMessage(AtomicCommand("hget", "field"), on: "a key").encoded()]
-        ) { ProjectedReadMessage(decoding: $0)?.encoded() },
+        ) { ProjectedReadMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "keys",
             samples: [
@@ -357,7 +365,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                         isForQuorum: $0 == nil
                     ).encoded()
                 }
-        ) { KeyspaceQueryMessage(decoding: $0)?.encoded() },
+        ) { KeyspaceQueryMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "keysPage",
             samples: [
@@ -370,7 +378,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     return page.encoded()
                 }(),
             ]
-        ) { KeyspaceQueryResult(decoding: $0)?.encoded() },
+        ) { KeyspaceQueryResult(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "subscribers",
             samples: [
@@ -379,12 +387,12 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 SubscribersMessage(.matching([42])).encoded(),
                 SubscribersMessage(.patterns).encoded(),
             ]
-        ) { SubscribersMessage(decoding: $0)?.encoded() },
+        ) { SubscribersMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "spaceReply",
             samples: [SpaceReplyMessage(free: ReplicaSpace(memory: 7, log: 9)).encoded()]
         ) {
-            SpaceReplyMessage(decoding: $0)?.encoded()
+            SpaceReplyMessage(decoding: $0.bytes)?.encoded()
         },
         MessageKind(
             name: "transactionProgress",
@@ -393,16 +401,16 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     CommitRecord.ID(partition: Partition(number: 3), index: 1, ballot: version)
                 ).encoded()
             ]
-        ) { TransactionProgressMessage(decoding: $0)?.encoded() },
+        ) { TransactionProgressMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "chunksPinned", samples: [ChunksPinnedMessage(GrepvineKey("list")).encoded()]
         ) {
-            ChunksPinnedMessage(decoding: $0)?.encoded()
+            ChunksPinnedMessage(decoding: $0.bytes)?.encoded()
         },
         MessageKind(
             name: "subscribersReply",
             samples: [SubscribersReplyMessage([[1]: 2, [3, 4]: 5]).encoded()]
-        ) { SubscribersReplyMessage(decoding: $0)?.encoded() },
+        ) { SubscribersReplyMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(name: "readBatchReply", samples: [[9, 0, 0, 0, 0, 0, 0, 0] + record.encoded()])
         {
             bytes in

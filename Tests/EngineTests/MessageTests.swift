@@ -61,13 +61,13 @@ struct MessageTests {
         func skips(_ type: (some DecodablePeerMessage).Type, size: Int) -> Bool {
             let body = [UInt8](repeating: 0, count: size)
             let extended: [UInt8] = body + [1, 2, 3]
-            return extended.withUnsafeBytes { type.init(decoding: $0)?.encoded() } == body
+            return extended.withUnsafeBytes { type.init(decoding: $0.bytes)?.encoded() } == body
         }
         #expect(skips(GrepCancelMessage.self, size: 0))
-        #expect(skips(GrepNextMessage.self, size: 8))
+        #expect(skips(GrepNextMessage.self, size: 9))
         #expect(skips(PublishReplyMessage.self, size: 9))
-        #expect(skips(ClockReplyMessage.self, size: 40))
-        #expect(!skips(FlushMessage.self, size: 9))
+        #expect(skips(ClockReplyMessage.self, size: 16))
+        #expect(!skips(FlushMessage.self, size: 2))
         #expect(!skips(HorizonProposeMessage.self, size: 10))
     }
 
@@ -140,12 +140,48 @@ struct MessageTests {
         }
     }
 
-    @Test("a count of subscribers that could overflow a sum is rejected")
+    private static func decode<Value: WireValue>(_ sent: some WireValue, as type: Value.Type)
+        -> Value?
+    {
+        var body = ByteWriter()
+        sent.write(to: &body)
+        let bytes = body.bytes
+        var rest = bytes.span.bytes
+        return try? rest.read(type)
+    }
+
+    @Test("a count or a duration that could overflow saturates at the sender, and is rejected")
     func hugeCounts() {
-        let published = PublishReplyMessage(Int.max).encoded()
-        #expect(published.withUnsafeBytes { PublishReplyMessage(decoding: $0) } == nil)
-        let counted = SubscribersReplyMessage([[1]: Int.max]).encoded()
-        #expect(counted.withUnsafeBytes { SubscribersReplyMessage(decoding: $0) } == nil)
+        #expect(Self.decode(Int.max, as: Int.self) == ByteReader.maxCount)
+        #expect(Self.decode(-1, as: Int.self) == 0)
+        #expect(Self.decode(UInt64(ByteReader.maxCount) + 1, as: Int.self) == nil)
+        let longest = Self.decode(Duration.seconds(Int64.max), as: Duration.self)
+        #expect(longest == .nanoseconds(1 << 52))
+        #expect(Self.decode(UInt64(1 << 52) + 1, as: Duration.self) == nil)
+        let published = [UInt8](repeating: 0x7f, count: 8) + [1]
+        #expect(published.withRawSpan { PublishReplyMessage(decoding: $0) } == nil)
+        let counts: [[UInt8]: UInt64] = [[1]: UInt64(Int.max)]
+        #expect(Self.decode(counts, as: SubscribersReplyMessage.self) == nil)
+    }
+
+    @Test("a value outside its bounds is rejected at any depth")
+    func bounds() {
+        #expect(Self.decode([1023] as [UInt16], as: [Partition].self)?.count == 1)
+        #expect(Self.decode([1024] as [UInt16], as: [Partition].self) == nil)
+        #expect(Self.decode(UInt32.max, as: [UInt64].self) == nil)
+        #expect(Self.decode(UInt16(0), as: GrepvineKey.self) == nil)
+        #expect(Self.decode(UInt8(2), as: Bool.self) == nil)
+        #expect(Self.decode(UInt8(3), as: FlushReplyMessage.self) == nil)
+        let inverted = PurgeHorizon(
+            limit: HybridTimestamp(rawValue: 1), stable: HybridTimestamp(rawValue: 2))
+        let fetch = AntiEntropyFetchMessage.first([], HorizonList(Partition(number: 0), inverted))
+        #expect(Self.decode(fetch, as: AntiEntropyFetchMessage.self) == nil)
+        let branches = MerkleCompareReplyMessage.branches([1])
+        #expect(Self.decode(branches, as: MerkleCompareReplyMessage.self) == nil)
+        #expect(Self.decode(RegisterRequest(phase: .accept), as: RegisterRequest.self) == nil)
+        var report = RebalanceReport()
+        report.evictableBytes = 1
+        #expect(Self.decode(report, as: RebalanceReport.self) == nil)
     }
 
     @Test("the largest timestamp overflows neither a clock nor a successor")

@@ -165,7 +165,8 @@ struct ReadinessTests {
                 }
             }
         }
-        let page = RecoveryPullReplyMessage(.equal, isRecovering: isRecovering, horizon: .none)
+        let page = RecoveryPullReplyMessage(
+            status: .equal, isRecovering: isRecovering, horizon: .none)
         for (peer, request) in requests {
             let reply: (kind: PeerMessageKind, body: [UInt8])
             switch PeerMessageKind(rawValue: request.kind) {

@@ -110,7 +110,7 @@ struct KeyVaultTests {
         ] {
             let bytes = message.encoded()
             func decoded(_ bytes: [UInt8]) -> KeyringStateMessage? {
-                bytes.withUnsafeBytes { KeyringStateMessage(decoding: $0) }
+                bytes.withUnsafeBytes { KeyringStateMessage(decoding: $0.bytes) }
             }
             #expect(decoded(bytes) == message)
             for end in bytes.indices.dropFirst(2) {

@@ -383,7 +383,9 @@ extension ClientEventLoop {
             observe(header.clock)
             refreshIfStale(epoch: header.epoch, at: link.address)
         case (.ready, .pong):
-            guard let pong = unsafe PongMessage(decoding: body) else { throw .invalid("a pong") }
+            guard let pong = unsafe PongMessage(decoding: body.bytes) else {
+                throw .invalid("a pong")
+            }
             handlePong(pong, header, on: link)
         case (.ready, .writeReply), (.ready, .readReply), (.ready, .writeBatchReply),
             (.ready, .versionBatchReply),

@@ -37,7 +37,7 @@ struct IncomingMessage {
     private func decode<Message: DecodablePeerMessage>(_: Message.Type) throws(Malformed) -> Message
     {
         precondition(Message.kind == kind, "\(kind) is decoded as \(Message.self)")
-        guard let message = local == nil ? Message(decoding: body) : local as? Message else {
+        guard let message = local == nil ? Message(decoding: body.bytes) : local as? Message else {
             throw Malformed()
         }
         return message
@@ -157,7 +157,7 @@ struct IncomingMessage {
         case .horizonStable:
             let message = try decode(HorizonStableMessage.self)
             node.replica.completePurgeRound(
-                message.round.partition, upTo: message.round.limit, node.context)
+                message.partition, upTo: message.limit, node.context)
         case .evict: try require(node.replica.handleEvict(body, from: sender, node.context))
         case .readReport: try require(node.peerBatches.handleReadReport(body, node.replica))
         case .roomRequest:

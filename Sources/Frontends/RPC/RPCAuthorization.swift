@@ -226,7 +226,9 @@ extension RPCAuthorization {
                 return (8 + record.size, allowsWrite(of: record, id, node, &output))
             }
         case .missedWrite:
-            guard let key = MissedWriteMessage(decoding: body)?.key.bytes else { return .invalid }
+            guard let key = MissedWriteMessage(decoding: body.bytes)?.key.bytes else {
+                return .invalid
+            }
             let operation = Operation(.set, keys: [(key, .write)])
             return GrepvineKey.isValid(key) && node.authorize(&caller, operation) == nil
                 ? .allowed : .filtered([])

@@ -898,7 +898,7 @@ extension GrepCoordinator {
         // Replying at once shows the coordinator that this node was behind it.
         guard epoch <= context.epoch else {
             let skipped = SkippedPartitions(unavailable: message.partitions)
-            let batch = GrepBatchMessage(.complete, skipped: skipped)
+            let batch = GrepBatchMessage(state: .complete, skipped: skipped)
             return deliver(batch, of: request, to: peer, context)
         }
         // Each search that was admitted may need a confirmation to finish.
@@ -906,7 +906,7 @@ extension GrepCoordinator {
         guard localSearches.count / (message.unconfirmed == nil ? 1 : 2) < limit else {
             context.metrics.overloaded += 1
             context.metrics.grep.searchesRejected += 1
-            return deliver(GrepBatchMessage(.overloaded), of: request, to: peer, context)
+            return deliver(GrepBatchMessage(state: .overloaded), of: request, to: peer, context)
         }
         var skipped = skippedPartitions(of: message, epoch: epoch, context, replica)
         var partitions = message.partitions
@@ -922,7 +922,7 @@ extension GrepCoordinator {
         }
         if let newer, newer.allSatisfy({ $0.location == nil }) {
             let hits = HitList(newer.map(\.retraction))
-            let batch = GrepBatchMessage(.complete, skipped: skipped, hits: hits)
+            let batch = GrepBatchMessage(state: .complete, skipped: skipped, hits: hits)
             return deliver(batch, of: request, to: peer, context)
         }
         // The minimum key versions that the query requires were checked above. Removing them lets
@@ -1008,7 +1008,7 @@ extension GrepCoordinator {
         _ context: NodeContext
     ) {
         guard let id = localSearchID(of: peer, request: request) else {
-            return deliver(GrepBatchMessage(.unavailable), of: request, to: peer, context)
+            return deliver(GrepBatchMessage(state: .unavailable), of: request, to: peer, context)
         }
         localSearches[id]?.lastUse = context.now.instant
         guard localSearches[id]?.isBatchRequested == false,
@@ -1063,7 +1063,8 @@ extension GrepCoordinator {
             search.span?.end(report.state.errorType)
         }
         var batch = GrepBatchMessage(
-            number: search.batchesSent, report.state, skipped: search.skipped, work: report.work,
+            number: search.batchesSent, state: report.state, skipped: search.skipped,
+            work: report.work,
             hits: report.hits)
         (batch.isTruncated, batch.neededBytes) = (report.isTruncated, report.neededBytes)
         batch.isBudgetExhausted = report.isBudgetExhausted

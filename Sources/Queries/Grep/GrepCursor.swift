@@ -40,11 +40,11 @@ package struct GrepCursor: Equatable {
         guard text.utf8.count <= GrepQuery.maxCursorLength,
             let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
-        var reader = ByteReader(body)
-        guard reader.readUInt8() == Self.format, let fingerprint = reader.readUInt64(),
-            let position = GrepPosition(reading: &reader),
-            let start = reader.readUInt64().flatMap(Int64.init(exactly:)),
-            let end = reader.readUInt64().flatMap(Int64.init(exactly:)), reader.remaining == 0
+        var rest = body.span.bytes
+        guard (try? rest.read()) == Self.format, let fingerprint = try? rest.read(UInt64.self),
+            let position = try? rest.read(GrepPosition.self),
+            let start = try? rest.read(UInt64.self, Int64.init(exactly:)),
+            let end = try? rest.read(UInt64.self, Int64.init(exactly:)), rest.isEmpty
         else { throw Self.invalid }
         guard fingerprint == Self.fingerprint(of: query, cluster) else { throw Self.queryMismatch }
         self.position = position

@@ -1,7 +1,10 @@
 import GrepvineDistCore
+import GrepvineReplication
 
 /// The requested partitions that a replica declined to search, grouped by reason.
-struct SkippedPartitions: Equatable {
+struct SkippedPartitions: Equatable, WireStruct {
+    static let layout = WireLayout(Self.init, \.unavailable, \.stale, \.missingKeys)
+
     /// Partitions of which the node is not an established owner, that it is still recovering, or
     /// that were assigned in an epoch with other owners (rule M1).
     var unavailable = PartitionSet()
@@ -20,25 +23,6 @@ struct SkippedPartitions: Equatable {
         partitions.formUnion(stale)
         return partitions
     }
-}
 
-extension SkippedPartitions {
-    func write(to body: inout ByteWriter) {
-        unavailable.write(to: &body)
-        stale.write(to: &body)
-        body.write(UInt16(missingKeys.count))
-        for key in missingKeys { body.write(uint16Prefixed: key.bytes) }
-    }
-
-    init?(reading reader: inout ByteReader) {
-        guard let unavailable = PartitionSet(reading: &reader),
-            let stale = PartitionSet(reading: &reader), let count = reader.readUInt16(),
-            count <= GrepQuery.maxKeyVersions
-        else { return nil }
-        for _ in 0..<count {
-            guard let key = reader.readUInt16Prefixed() else { return nil }
-            missingKeys.append(GrepvineKey(Array(key)))
-        }
-        (self.unavailable, self.stale) = (unavailable, stale)
-    }
+    var isValid: Bool { missingKeys.count <= GrepQuery.maxKeyVersions }
 }

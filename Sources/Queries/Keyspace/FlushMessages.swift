@@ -1,10 +1,10 @@
 package import GrepvineDistCore
 package import GrepvineReplication
-import GrepvineTransport
 
-/// A step of a flush. The body is one byte for the case, followed by a 64-bit argument.
-package enum FlushMessage: DecodablePeerMessage, Equatable {
+/// A step of a flush.
+package enum FlushMessage: DecodablePeerMessage, WireValue, Equatable {
     package static let kind = PeerMessageKind.flush
+    package static let isExtensible = false
 
     /// Phase one: suspends the member's Paxos promises and requests a reply, whose frame header
     /// carries its clock. With a database, a member refuses if it has keys in any other.
@@ -14,45 +14,30 @@ package enum FlushMessage: DecodablePeerMessage, Equatable {
     /// Resumes the promises without dropping anything, because a member has refused.
     case cancel
 
-    package func encoded() -> [UInt8] {
-        let (tag, argument): (UInt8, UInt64) =
-            switch self {
-            case .fence(nil): (0, 0)
-            case .fence(let database?): (1, UInt64(database))
-            case .drop(let limit): (2, limit.rawValue)
-            case .cancel: (3, 0)
-            }
-        var body = ByteWriter(capacity: 9)
-        body.write(tag)
-        body.write(argument)
-        return body.bytes
+    package func write(to body: inout ByteWriter) {
+        switch self {
+        case .fence(let database): body.write(case: 0, database)
+        case .drop(let limit): body.write(case: 1, limit)
+        case .cancel: body.write(case: 2)
+        }
     }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 9 else { return nil }
-        switch body[0] {
-        case 0: self = .fence(onlyDatabase: nil)
-        case 1: self = .fence(onlyDatabase: Int(clamping: body.word(at: 1)))
-        case 2: self = .drop(upTo: HybridTimestamp(rawValue: body.word(at: 1)))
-        case 3: self = .cancel
-        default: return nil
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
+        case 0: try .fence(onlyDatabase: body.read())
+        case 1: try .drop(upTo: body.read())
+        case 2: .cancel
+        default: throw MalformedMessage()
         }
     }
 }
 
 /// The reply to a `FlushMessage`. It names the phase, so that a late or duplicated reply to phase
 /// one does not count for phase two.
-package enum FlushReplyMessage: UInt8, DecodablePeerMessage {
+package enum FlushReplyMessage: UInt8, DecodablePeerMessage, WireValue {
     package static let kind = PeerMessageKind.flushReply
 
     case dropped, fenced
     /// The sender has keys in another database.
     case refused
-
-    package func encoded() -> [UInt8] { [rawValue] }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard let value = body.first else { return nil }
-        self.init(rawValue: value)
-    }
 }

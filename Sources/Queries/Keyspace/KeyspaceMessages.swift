@@ -1,12 +1,13 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 package import GrepvineReplication
-import GrepvineStorage
+package import GrepvineStorage
 
 /// Requests the number of live keys in a set of partitions, a page of their keys, or their totals.
-package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
+package struct KeyspaceQueryMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.keys
+    package static let layout = WireLayout(Self.init, \.query, \.allowsStale, \.isForQuorum)
 
-    enum Query: Equatable {
+    enum Query: Equatable, WireValue {
         case count(PartitionSet)
         /// Lists about `limit` keys with the prefixes, if any, in those partitions, from `cursor`.
         /// The reply's cursor is 0 if no key is left.
@@ -22,6 +23,28 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
             case .totals(_, _, let partitions): partitions.elements
             }
         }
+
+        func write(to body: inout ByteWriter) {
+            switch self {
+            case .count(let partitions): body.write(case: 0, partitions)
+            case .page(let cursor, let limit, let kind, let prefixes, let partitions):
+                body.write(case: 1, cursor, limit, kind, prefixes, partitions)
+            case .totals(let cursor, let query, let partitions):
+                body.write(case: 2, cursor, query, partitions)
+            }
+        }
+
+        static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+            switch try body.read(UInt8.self) {
+            case 0: try .count(body.read())
+            case 1:
+                try .page(
+                    cursor: body.read(), limit: body.read(), kind: body.read(), body.read(),
+                    body.read())
+            case 2: try .totals(cursor: body.read(), body.read(), body.read())
+            default: throw MalformedMessage()
+            }
+        }
     }
 
     var query: Query
@@ -31,115 +54,62 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
     /// Whether the reply counts towards a quorum, so that the rules of a read decide who may reply.
     var isForQuorum = false
 
-    private static let allowsStale: UInt8 = 0x80
-    private static let isForQuorum: UInt8 = 0x40
-
     init(_ query: Query, allowsStale: Bool = false, isForQuorum: Bool = false) {
         self.isForQuorum = isForQuorum
         self.query = query
         self.allowsStale = allowsStale
     }
+}
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 144)
-        let flag = (allowsStale ? Self.allowsStale : 0) | (isForQuorum ? Self.isForQuorum : 0)
-        switch query {
-        case .count(let partitions):
-            body.write(0 | flag)
-            partitions.write(to: &body)
-        case .page(let cursor, let limit, let kind, let prefixes, let partitions):
-            body.write((prefixes == nil ? 4 : 2) | flag)
-            body.write(cursor)
-            body.write(limit)
-            partitions.write(to: &body)
-            if let prefixes { body.write(uint16Prefixed: prefixes.encoded) }
-            if let kind { body.write(kind) }
-        case .totals(let cursor, let query, let partitions):
-            body.write(3 | flag)
-            body.write(cursor)
-            partitions.write(to: &body)
-            body.write(uint16Prefixed: query.prefix)
-            body.write(UInt8(clamping: query.limit))
-            // The flag keeps a truncated message from selecting all keys.
-            body.write(UInt8(query.restriction?.scope == nil ? 0 : 1))
-            query.restriction?.scope?.write(to: &body)
-        }
-        return body.bytes
-    }
+extension KeyspaceQueryResult: DecodablePeerMessage, WireStruct {
+    package static let kind = PeerMessageKind.keysReply
+    package static let layout = WireLayout(
+        Self.init, \.count, \.keys, \.cursor, \.totals, \.ranking)
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        guard let kind = reader.readUInt8() else { return nil }
-        allowsStale = kind & Self.allowsStale != 0
-        isForQuorum = kind & Self.isForQuorum != 0
-        let form = kind & ~(Self.allowsStale | Self.isForQuorum)
-        switch form {
-        case 0:
-            guard let partitions = PartitionSet(reading: &reader) else { return nil }
-            query = .count(partitions)
-        case 2, 4:
-            guard let cursor = reader.readUInt64(), let limit = reader.readUInt32(),
-                let partitions = PartitionSet(reading: &reader)
-            else { return nil }
-            let encoded = form == 2 ? reader.readUInt16Prefixed() : nil
-            let prefixes = encoded.flatMap { KeyPrefixes(encoded: Array($0)) }
-            guard prefixes != nil || form == 4 else { return nil }
-            query = .page(
-                cursor: cursor, limit: limit, kind: reader.readUInt8(), prefixes, partitions)
-        case 3:
-            guard let cursor = reader.readUInt64(), let partitions = PartitionSet(reading: &reader),
-                let prefix = reader.readUInt16Prefixed(), let limit = reader.readUInt8(),
-                let hasScope = reader.readUInt8()
-            else { return nil }
-            var statistics = StatisticsQuery(prefix: Array(prefix), limit: Int(limit))
-            if hasScope != 0 {
-                guard let scope = KeyScope(reading: &reader) else { return nil }
-                statistics.restriction = GrepRestriction(onReplicas: scope)
-            }
-            query = .totals(cursor: cursor, statistics, partitions)
-        default: return nil
-        }
-        guard reader.remaining == 0 else { return nil }
+    private init(
+        _ count: UInt64, _ keys: [GrepvineKey], _ cursor: UInt64,
+        _ totals: [GrepvineContentType: PrefixStatistics.Totals], _ ranking: KeyRanking
+    ) {
+        self.init(count: count, keys: keys, cursor: cursor)
+        (self.totals, self.ranking) = (totals, ranking)
     }
 }
 
-extension KeyspaceQueryResult: DecodablePeerMessage {
-    package static let kind = PeerMessageKind.keysReply
+extension PrefixStatistics.Totals: WireStruct {
+    package static let layout = WireLayout(Self.init, \.keys, \.expiringKeys, \.bytes)
+}
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 24 + keys.count * 24)
-        body.write(count)
-        body.write(cursor)
-        body.write(UInt32(keys.count))
-        for key in keys { body.write(uint16Prefixed: key.bytes) }
-        body.write(raw: ranking.encoded)
-        for (type, totals) in totals.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
-            body.write(type.rawValue)
-            for number in [totals.keys, totals.expiringKeys, totals.bytes] { body.write(number) }
+extension KeyPrefixes: WireValue {
+    package func write(to body: inout ByteWriter) { encoded.write(to: &body) }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try body.read([UInt8].self, Self.init(encoded:))
+    }
+}
+
+extension KeyRanking: WireValue {
+    package func write(to body: inout ByteWriter) { encoded.write(to: &body) }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try body.read([UInt8].self) {
+            var reader = ByteReader($0)
+            return Self(reading: &reader)
         }
-        return body.bytes
+    }
+}
+
+extension StatisticsQuery: WireValue {
+    package var isValid: Bool { prefix.count <= GrepvineKey.maxLength }
+
+    package func write(to body: inout ByteWriter) {
+        prefix.write(to: &body)
+        body.write(UInt8(clamping: limit))
+        (restriction?.scope).write(to: &body)
     }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        self.init()
-        var reader = ByteReader(Array(body))
-        guard let count = reader.readUInt64(), let cursor = reader.readUInt64(),
-            let keys = reader.readUInt32(), Int(keys) <= reader.remaining / 2
-        else { return nil }
-        self.count = count
-        self.cursor = cursor
-        for _ in 0..<keys {
-            guard let key = reader.readUInt16Prefixed() else { return nil }
-            self.keys.append(GrepvineKey(Array(key)))
-        }
-        guard let ranking = KeyRanking(reading: &reader) else { return nil }
-        self.ranking = ranking
-        while let type = reader.readUInt8() {
-            guard let keys = reader.readUInt64(), let expiring = reader.readUInt64(),
-                let bytes = reader.readUInt64()
-            else { return nil }
-            totals[GrepvineContentType(rawValue: type)] = PrefixStatistics.Totals(
-                keys: keys, expiringKeys: expiring, bytes: bytes)
-        }
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        var query = try Self(prefix: body.read(), limit: Int(body.read(UInt8.self)))
+        query.restriction = try body.read(KeyScope?.self).map(GrepRestriction.init(onReplicas:))
+        return query
     }
 }

@@ -5,7 +5,7 @@ import GrepvineTransport
 /// Asks members for the reports that `grepvine status` gets from each of them directly.
 package struct StatusQueries {
     /// A report of a member. The raw values are part of the wire format.
-    package enum Report: UInt8, CaseIterable, Sendable {
+    package enum Report: UInt8, CaseIterable, Sendable, WireValue {
         case health, repair, settings
     }
 
@@ -52,34 +52,18 @@ package struct StatusQueries {
     }
 }
 
-package struct StatusQueryMessage: DecodablePeerMessage {
+package struct StatusQueryMessage: DecodablePeerMessage, WireStruct {
     package static let kind = PeerMessageKind.statusQuery
+    package static let layout = WireLayout(Self.init, \.report)
 
     package let report: StatusQueries.Report
-
-    init(report: StatusQueries.Report) { self.report = report }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count >= 1, let report = StatusQueries.Report(rawValue: body[0]) else {
-            return nil
-        }
-        self.report = report
-    }
-
-    package func encoded() -> [UInt8] { [report.rawValue] }
 }
 
-package struct StatusReplyMessage: DecodablePeerMessage {
+package struct StatusReplyMessage: DecodablePeerMessage, WireStruct {
     package static let kind = PeerMessageKind.statusReply
+    package static let layout = WireLayout(Self.init, \.response)
 
     package let response: Response
 
     package init(response: Response) { self.response = response }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard let response = try? Response(decoding: body) else { return nil }
-        self.response = response
-    }
-
-    package func encoded() -> [UInt8] { response.encoded() }
 }

@@ -23,8 +23,10 @@ package struct ForwardCommandReplyMessage: DecodablePeerMessage {
             .encoded()
     }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard let response = try? Response(decoding: body) else { return nil }
+    package init?(decoding body: RawSpan) {
+        guard let response = body.withUnsafeBytes({ try? Response(decoding: $0) }) else {
+            return nil
+        }
         self.response = response
     }
 }
@@ -32,35 +34,26 @@ package struct ForwardCommandReplyMessage: DecodablePeerMessage {
 /// `prepareRejected`: the replica rejects a Paxos prepare, because it has promised the key to
 /// another command.
 package struct PrepareRejectedMessage: EmptyMessage {
-
     package init() {}
     package static let kind = PeerMessageKind.prepareRejected
 }
 
 /// `promiseRelease`: releases a promise on a replica, because the proposer will not write under its
-/// ballot. The body holds the ballot (16 bytes), `willRetry` (1), and the key with a 2-byte length.
-package struct PromiseReleaseMessage: DecodablePeerMessage {
+/// ballot.
+package struct PromiseReleaseMessage: DecodablePeerMessage, WireValue {
     package static let kind = PeerMessageKind.promiseRelease
 
     var ballot: GrepvineVersion
     var key: GrepvineKey
     var willRetry = false
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 19 + key.bytes.count)
-        body.write(ballot)
-        body.write(UInt8(willRetry ? 1 : 0))
-        body.write(uint16Prefixed: key.bytes)
-        return body.bytes
+    package func write(to body: inout ByteWriter) {
+        ballot.write(to: &body)
+        key.write(to: &body)
+        willRetry.write(to: &body)
     }
-}
 
-extension PromiseReleaseMessage {
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = BatchItemReader(body)
-        guard let ballot = reader.version(), let flag = reader.byte(), flag <= 1,
-            let key = reader.key(), reader.remaining == 0
-        else { return nil }
-        self.init(ballot: ballot, key: GrepvineKey(Array(key)), willRetry: flag == 1)
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try Self(ballot: body.read(), key: body.read(), willRetry: body.read())
     }
 }

@@ -49,19 +49,14 @@ package struct PinnedCollectionChunks {
     }
 }
 
-/// `chunksPinned`: a client has begun to read a collection page by page. The body is its key.
-package struct ChunksPinnedMessage: DecodablePeerMessage, Equatable {
+/// `chunksPinned`: a client has begun to read a collection page by page.
+package struct ChunksPinnedMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.chunksPinned
+    package static let layout = WireLayout(Self.init, \.collection)
 
     package var collection: GrepvineKey
 
     init(_ collection: GrepvineKey) { self.collection = collection }
 
-    package func encoded() -> [UInt8] { collection.bytes }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        let bytes = Array(body)
-        guard GrepvineKey.validationError(bytes) == nil else { return nil }
-        collection = GrepvineKey(bytes)
-    }
+    package var isValid: Bool { GrepvineKey.isValid(collection.bytes) }
 }

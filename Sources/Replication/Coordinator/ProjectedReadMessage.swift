@@ -4,9 +4,8 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// `projectedRead`: a read for which the replica may return the reply to a command, its
-/// *projection*, in place of a large value (docs/design/replication.md). The body holds the key
-/// with a 2-byte length, and each argument of the command with a 4-byte length.
-package struct ProjectedReadMessage: DecodablePeerMessage, Equatable {
+/// *projection*, in place of a large value (docs/design/replication.md).
+package struct ProjectedReadMessage: DecodablePeerMessage, WireValue, Equatable {
     package static let kind = PeerMessageKind.projectedRead
 
     let key: GrepvineKey
@@ -21,26 +20,15 @@ package struct ProjectedReadMessage: DecodablePeerMessage, Equatable {
         (self.command, self.key) = (command, key)
     }
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 32 + key.bytes.count + command.size)
-        body.write(uint16Prefixed: key.bytes)
-        for argument in command.arguments {
-            body.write(UInt32(argument.count))
-            body.write(raw: argument)
-        }
-        return body.bytes
+    package var isValid: Bool { !command.mayWrite }
+
+    package func write(to body: inout ByteWriter) {
+        command.arguments.write(to: &body)
+        key.write(to: &body)
     }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = BatchItemReader(body)
-        guard let key = reader.key() else { return nil }
-        var arguments: [[UInt8]] = []
-        while reader.remaining > 0 {
-            guard let argument = reader.string() else { return nil }
-            arguments.append(Array(argument))
-        }
-        self.init(AtomicCommand(arguments), on: GrepvineKey(Array(key)))
-        guard !command.mayWrite else { return nil }
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try Self(AtomicCommand(body.read([[UInt8]].self)), on: body.read())
     }
 }
 

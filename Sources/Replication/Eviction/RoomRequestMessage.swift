@@ -2,8 +2,9 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Asks the other owners to evict for a node that is short of memory and defers to them (rule E2).
-package struct RoomRequestMessage: DecodablePeerMessage, Equatable {
+package struct RoomRequestMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.roomRequest
+    package static let layout = WireLayout(Self.init, \.missingBytes, \.bytesPerPartition)
 
     /// The bytes by which the sender exceeds its eviction threshold.
     var missingBytes: Int
@@ -15,23 +16,6 @@ package struct RoomRequestMessage: DecodablePeerMessage, Equatable {
     func bytesToEvict(usedBytes: Int, partitions: Int) -> Int {
         let fitting = min(bytesPerPartition, Int.max / Partition.count) * partitions
         return max(0, min(missingBytes, usedBytes - fitting))
-    }
-
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 16)
-        body.write(UInt64(clamping: missingBytes))
-        body.write(UInt64(clamping: bytesPerPartition))
-        return body.bytes
-    }
-}
-
-extension RoomRequestMessage {
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        guard let missing = reader.readUInt64().flatMap(Int.init(exactly:)),
-            let share = reader.readUInt64().flatMap(Int.init(exactly:))
-        else { return nil }
-        self.init(missingBytes: missing, bytesPerPartition: share)
     }
 }
 

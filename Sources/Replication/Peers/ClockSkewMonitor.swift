@@ -104,7 +104,7 @@ extension ClockSkewMonitor {
         _ request: UInt64, to peer: NodeID, grant: MembershipLease.Grant?,
         _ context: NodeContext
     ) {
-        var message = ClockReplyMessage(context.time.reading(at: context.now.instant))
+        var message = ClockReplyMessage(reading: context.time.reading(at: context.now.instant))
         (message.grantsLease, message.nextCouncil) = (grant != nil, grant?.nextCouncil ?? [])
         message.majorityRoundTrip = context.distance.roundTrip
         message.isDistant = context.distance.isDistant

@@ -7,11 +7,56 @@ package import GrepvineTransport
 package protocol DecodablePeerMessage {
     static var kind: PeerMessageKind { get }
 
-    /// Decodes a frame body; nil if it is malformed. Bytes after the last field are skipped where
-    /// that is safe, so that a later release can append fields (docs/design/front-ends.md).
-    init?(decoding body: UnsafeRawBufferPointer)
+    /// Whether a `WireValue` skips bytes after its last field, so that a later release can append
+    /// fields. A message that leads to the deletion of data does not.
+    static var isExtensible: Bool { get }
+
+    /// Decodes a frame body; nil if it is malformed.
+    init?(decoding body: RawSpan)
 
     func encoded() -> [UInt8]
+}
+
+extension DecodablePeerMessage {
+    package static var isExtensible: Bool { true }
+}
+
+extension DecodablePeerMessage where Self: WireValue {
+    package init?(decoding body: RawSpan) {
+        var rest = body
+        guard let message = try? rest.read(Self.self), Self.isExtensible || rest.isEmpty else {
+            return nil
+        }
+        self = message
+    }
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 128)
+        write(to: &body)
+        return body.bytes
+    }
+}
+
+/// A message that is followed by records in their storage encoding.
+protocol RecordPageMessage: WireValue {}
+
+extension RecordPageMessage {
+    func encoded(with records: [UInt8] = []) -> [UInt8] {
+        var body = ByteWriter(capacity: 128 + records.count)
+        write(to: &body)
+        body.write(raw: records)
+        return body.bytes
+    }
+
+    /// Decodes the message and returns it with the bytes of its records, which are not validated
+    /// here. They stay a pointer into the frame, because a `RecordView` is one.
+    static func decode(
+        _ body: UnsafeRawBufferPointer
+    ) -> (message: Self, records: UnsafeRawBufferPointer)? {
+        var rest = body.bytes
+        guard let message = try? rest.read(Self.self) else { return nil }
+        return (message, UnsafeRawBufferPointer(rebasing: body.suffix(rest.byteCount)))
+    }
 }
 
 /// A message without a body, fully described by its kind and envelope.
@@ -20,7 +65,7 @@ package protocol EmptyMessage: DecodablePeerMessage {
 }
 
 extension EmptyMessage {
-    package init?(decoding body: UnsafeRawBufferPointer) { self.init() }
+    package init?(decoding body: RawSpan) { self.init() }
 
     package func encoded() -> [UInt8] { [] }
 }

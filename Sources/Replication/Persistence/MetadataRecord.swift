@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import GrepvineTransport
 
 /// Replica state that must survive a restart but is not a key's record. Each metadata record is
 /// appended to the write-ahead log when it takes effect, and every checkpoint contains the ones
@@ -57,8 +58,7 @@ enum MetadataRecord: Hashable {
             bytes.write(10 as UInt8)
             bytes.write(raw: key.bytes)
         case .progress(let marker, let member):
-            bytes.write(6 as UInt8)
-            bytes.write(marker, of: member)
+            bytes.write(case: 6, member, marker)
         case .logEnd(let position):
             bytes.write(7 as UInt8)
             position.encode(into: &bytes)
@@ -81,75 +81,60 @@ enum MetadataRecord: Hashable {
 
     /// Decodes a metadata record. Returns nil for an unknown tag or malformed input.
     init?(decoding bytes: [UInt8]) {
-        var reader = ByteReader(bytes)
-        switch reader.readUInt8() {
+        var rest = bytes.span.bytes
+        guard let record = try? Self.read(from: &rest), rest.isEmpty else { return nil }
+        self = record
+    }
+
+    private static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
         case 1:
-            guard let partition = reader.readPartition(), let horizon = reader.readHorizon(),
-                let reported = reader.readUInt64(), reader.remaining.isMultiple(of: 8)
-            else { return nil }
+            let (partition, horizon) = try (body.read(Partition.self), body.read(PurgeHorizon.self))
+            let reported = try body.read(HybridTimestamp.self)
             var rounds: [HybridTimestamp] = []
-            while let round = reader.readUInt64() {
-                rounds.append(HybridTimestamp(rawValue: round))
-            }
-            self = .horizon(
+            while !body.isEmpty { rounds.append(try body.read()) }
+            return .horizon(
                 PurgeHorizonTable.Entry(
-                    partition: partition, horizon: horizon,
-                    reportedUpTo: HybridTimestamp(rawValue: reported), partialRounds: rounds))
-        case 2:
-            guard let ballot = reader.readVersion(), let key = reader.readRestOfKey() else {
-                return nil
-            }
-            self = .promise(ballot, key, transaction: nil)
+                    partition: partition, horizon: horizon, reportedUpTo: reported,
+                    partialRounds: rounds))
+        case 2: return try .promise(body.read(), body.readRestOfKey(), transaction: nil)
         case 3:
-            guard let ballot = reader.readVersion(), let word = reader.readUInt64(),
-                let first = reader.readVersion(),
-                let transaction = CommitRecord.ID(packed: word, ballot: first),
-                let key = reader.readRestOfKey()
-            else { return nil }
-            self = .promise(ballot, key, transaction: transaction)
-        case 4:
-            guard reader.remaining == 0 else { return nil }
-            self = .evictions
-        case 5:
-            guard let clock = reader.readUInt64(), reader.remaining == 0 else { return nil }
-            self = .clock(HybridTimestamp(rawValue: clock))
+            let (ballot, packed) = try (body.read(GrepvineVersion.self), body.read(UInt64.self))
+            let id = try body.read(GrepvineVersion.self) {
+                CommitRecord.ID(packed: packed, ballot: $0)
+            }
+            return .promise(ballot, try body.readRestOfKey(), transaction: id)
+        case 4: return .evictions
+        case 5: return .clock(try body.read())
         case 6:
-            guard let (member, marker) = reader.readMemberMarker(), reader.remaining == 0 else {
-                return nil
-            }
-            self = .progress(marker, of: member)
+            let member = try body.read(NodeID.self)
+            return .progress(try body.read(), of: member)
         case 7:
-            guard let position = LogPosition(from: &reader) else { return nil }
-            self = .logEnd(position)
+            var reader = ByteReader(try body.readRest())
+            guard let position = LogPosition(from: &reader) else { throw MalformedMessage() }
+            return .logEnd(position)
         case 8:
-            let root = Array(bytes.dropFirst()).withUnsafeBytes {
-                RecordView.validated($0, checkingCRC: false)?.record
+            return try body.read(count: body.byteCount) {
+                $0.withUnsafeBytes { RecordView.validated($0, checkingCRC: false)?.record }.map(
+                    withheldRoot)
             }
-            guard let root else { return nil }
-            self = .withheldRoot(root)
-        case 9:
-            guard let clock = reader.readUInt64(), reader.remaining == 0 else { return nil }
-            self = .evictionsUpTo(HybridTimestamp(rawValue: clock))
-        case 10:
-            guard let key = reader.readRestOfKey() else { return nil }
-            self = .provisional(key)
-        case 11, 12:
-            guard let ballot = reader.readVersion(), let key = reader.readRestOfKey() else {
-                return nil
-            }
-            self = bytes[0] == 11 ? .released(ballot, key) : .fulfilled(ballot, key)
-        case 13: self = .evictedRecords(Array(bytes.dropFirst()))
-        default: return nil
+        case 9: return .evictionsUpTo(try body.read())
+        case 10: return .provisional(try body.readRestOfKey())
+        case 11: return try .released(body.read(), body.readRestOfKey())
+        case 12: return try .fulfilled(body.read(), body.readRestOfKey())
+        case 13: return .evictedRecords(try body.readRest())
+        default: throw MalformedMessage()
         }
     }
 }
 
-extension ByteReader {
-    fileprivate mutating func readRestOfKey() -> GrepvineKey? {
-        guard let bytes = read(count: remaining), (1...GrepvineKey.maxLength).contains(bytes.count)
-        else {
-            return nil
-        }
-        return GrepvineKey(Array(bytes))
+extension RawSpan {
+    fileprivate mutating func readRest() throws(MalformedMessage) -> [UInt8] {
+        try read(count: byteCount) { [UInt8](copying: $0) }
+    }
+
+    fileprivate mutating func readRestOfKey() throws(MalformedMessage) -> GrepvineKey {
+        guard (1...GrepvineKey.maxLength).contains(byteCount) else { throw MalformedMessage() }
+        return GrepvineKey(try readRest())
     }
 }

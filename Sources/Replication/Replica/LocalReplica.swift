@@ -765,8 +765,8 @@ extension LocalReplica {
     }
 
     func adoptHorizon(_ horizons: HorizonList, _ context: NodeContext) {
-        for (partition, horizon) in horizons.entries {
-            adoptHorizon(horizon, of: partition, context)
+        for entry in horizons.entries {
+            adoptHorizon(entry.horizon, of: entry.partition, context)
         }
     }
 
@@ -975,7 +975,6 @@ extension LocalReplica {
         store.find(key)?.version == version && version >= promises.provisionalLimit
             ? true : wasStored(version, in: partition, context)
     }
-
 }
 
 extension GrepvineVersion {

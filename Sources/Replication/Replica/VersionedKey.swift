@@ -21,5 +21,23 @@ package struct VersionedKey: Hashable {
     package init(key: GrepvineKey, state: KeyState) { (self.key, self.state) = (key, state) }
 
     /// The encoded size in bytes.
-    package var size: Int { key.bytes.count + (waitingSince == nil ? 19 : 27) }
+    package var size: Int { key.bytes.count + (waitingSince == nil ? 20 : 28) }
+}
+
+extension VersionedKey: WireValue {
+    package var isValid: Bool { GrepvineKey.isValid(key.bytes) }
+
+    package func write(to body: inout ByteWriter) {
+        key.write(to: &body)
+        state.version.write(to: &body)
+        state.exists.write(to: &body)
+        waitingSince.write(to: &body)
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        var key = try Self(
+            key: body.read(), state: KeyState(version: body.read(), exists: body.read()))
+        key.waitingSince = try body.read()
+        return key
+    }
 }

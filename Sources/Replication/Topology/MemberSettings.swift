@@ -1,19 +1,28 @@
 import GrepvineDistCore
 
 /// The settings of one member that affect data on the other members (docs/design/topology.md).
-struct MemberSettings: Equatable {
+struct MemberSettings: Equatable, WireStruct {
+    static let layout = WireLayout(Self.init, \.eviction, \.maxMemory, \.maxValueSize, \.replicas)
+
     var eviction: NodeEviction
     /// The memory limit in bytes; nil for none.
     var maxMemory: Int?
     var maxValueSize: Int
     var replicas: Int
+
+    private static let maxReplicas = 7
+
+    var isValid: Bool { (1...Self.maxReplicas).contains(replicas) }
 }
+
+extension NodeEviction: WireValue {}
 
 extension MemberSettings {
     init(_ configuration: NodeConfiguration) {
         self.init(
             eviction: configuration.limits.eviction, maxMemory: configuration.limits.maxMemory,
-            maxValueSize: configuration.limits.maxValueSize, replicas: configuration.replicas)
+            maxValueSize: configuration.limits.maxValueSize,
+            replicas: min(configuration.replicas, Self.maxReplicas))
     }
 }
 

@@ -2,7 +2,9 @@ import GrepvineDistCore
 
 /// A point in the history of one member's data directory. A member writes a marker to its log
 /// before it announces it, so a complete log never ends before a marker that a peer has seen.
-struct ProgressMarker: Hashable, Comparable {
+struct ProgressMarker: Hashable, Comparable, WireStruct {
+    static let layout = WireLayout(Self.init, \.boot, \.sequence)
+
     /// Increases with every start of the member.
     var boot: UInt64 = 0
     /// Increases within a boot, while the cluster is being written to.
@@ -84,24 +86,4 @@ struct ProgressMarkers {
     }
 
     mutating func markLogged(_ peer: NodeID) { unlogged.remove(peer) }
-}
-
-extension ByteWriter {
-    mutating func write(_ marker: ProgressMarker, of member: NodeID) {
-        for word in [member.high, member.low, marker.boot, marker.sequence] { write(word) }
-    }
-}
-
-extension ByteReader {
-    mutating func readMarker() -> ProgressMarker? {
-        guard let boot = readUInt64(), let sequence = readUInt64() else { return nil }
-        return ProgressMarker(boot: boot, sequence: sequence)
-    }
-
-    mutating func readMemberMarker() -> (member: NodeID, marker: ProgressMarker)? {
-        guard let member = readNodeID(), let marker = readMarker() else {
-            return nil
-        }
-        return (member, marker)
-    }
 }

@@ -1,27 +1,19 @@
 package import GrepvineDistCore
-import GrepvineTransport
 
 /// Requests the receiver's topology.
 package struct TopologyPullMessage: EmptyMessage {
-
     package init() {}
     package static let kind = PeerMessageKind.topologyPull
 }
 
 /// Carries the sender's topology.
-package struct TopologyMessage: DecodablePeerMessage {
+package struct TopologyMessage: DecodablePeerMessage, WireStruct {
     package static let kind = PeerMessageKind.topology
+    package static let layout = WireLayout(Self.init, \.topology)
 
     package var topology: Topology
 
     package init(_ topology: Topology) { self.topology = topology }
-
-    package func encoded() -> [UInt8] { Response.topology(topology).encoded() }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard case .topology(let topology)? = try? Response(decoding: body) else { return nil }
-        self.topology = topology
-    }
 }
 
 /// Gossip broadcast that identifies a newly adopted topology.

@@ -75,7 +75,7 @@ package struct TopologyRegister {
             return propose(nil, context)
         }
         if context.votes == nil || context.topologyVerifiedAt == nil, previousBootDeadline <= now {
-            start(RegisterRequest(.read), wanted: nil, context)
+            start(RegisterRequest(phase: .read), wanted: nil, context)
         }
     }
 
@@ -92,7 +92,7 @@ package struct TopologyRegister {
             origin: NodeContext.origin(context.id, context.bootEpoch))
         var votes = RegisterVotes()
         votes.promised = highestBallot
-        var request = RegisterRequest(.prepare, votes)
+        var request = RegisterRequest(phase: .prepare, votes: votes)
         request.awaitsLeases = awaitsLeases
         start(request, wanted: topology, context)
     }

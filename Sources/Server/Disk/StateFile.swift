@@ -96,10 +96,11 @@ final class StateFile: @unchecked Sendable {
         body.write(state.id.high)
         body.write(state.id.low)
         body.write(state.bootEpoch)
-        let votes = state.votes?.encoded() ?? []
+        var votes = ByteWriter()
+        state.votes?.write(to: &votes)
         body.write(UInt8(state.isTopologyVerified ? 1 : 0))
-        body.write(UInt32(votes.count))
-        body.write(raw: votes)
+        body.write(UInt32(votes.bytes.count))
+        body.write(raw: votes.bytes)
         if let topology = state.topology { body.write(raw: Response.topology(topology).encoded()) }
         return magic + SHA256.digest(of: body.bytes) + body.bytes
     }
@@ -118,7 +119,10 @@ final class StateFile: @unchecked Sendable {
         else { return nil }
         var state = PersistedNodeState(id: NodeID(high: high, low: low), bootEpoch: bootEpoch)
         guard reader.remaining > 0 else { return state }
-        state.votes = votes.withUnsafeBytes(RegisterVotes.init(decoding:))
+        state.votes = votes.withUnsafeBytes {
+            var bytes = $0.bytes
+            return try? bytes.read(RegisterVotes.self)
+        }
         state.isTopologyVerified = flag == 1
         let response = body.suffix(reader.remaining).withUnsafeBytes { try? Response(decoding: $0) }
         guard case .topology(let topology)? = response else { return nil }

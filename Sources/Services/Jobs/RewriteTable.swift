@@ -8,7 +8,9 @@ package import GrepvineReplication
 /// would then look newer than the job's cutoff. While a job is unfinished, the nodes
 /// therefore share their rewrites. If an entry is missing, the job leaves that document alone.
 package struct RewriteTable {
-    package struct Rewrite: Equatable {
+    package struct Rewrite: Equatable, WireStruct {
+        package static let layout = WireLayout(Self.init, \.version, \.original)
+
         /// The ballot of the rewrite, which no other key or value has.
         package var version: GrepvineVersion
         /// The version under which the value was written.
@@ -43,29 +45,9 @@ package struct RewriteTable {
 }
 
 /// Notifies a peer that a job is unfinished, and of rewrites that its workers must know.
-package struct JobNotice: DecodablePeerMessage, Equatable {
+package struct JobNotice: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.jobNotice
+    package static let layout = WireLayout(Self.init, \.rewrites)
 
     var rewrites: [RewriteTable.Rewrite]
-
-    init(rewrites: [RewriteTable.Rewrite]) { self.rewrites = rewrites }
-
-    package func encoded() -> [UInt8] {
-        var writer = ByteWriter()
-        for version in rewrites.flatMap({ [$0.version, $0.original] }) {
-            writer.write(version)
-        }
-        return writer.bytes
-    }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        rewrites = []
-        while reader.remaining > 0 {
-            guard let version = reader.readVersion(), let original = reader.readVersion() else {
-                return nil
-            }
-            rewrites.append(RewriteTable.Rewrite(version: version, original: original))
-        }
-    }
 }

@@ -1,9 +1,11 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 package import GrepvineReplication
 
 /// Reports the version and key IDs of the sender's keyring, without the secret keys.
-package struct KeyringStateMessage: DecodablePeerMessage, Hashable {
+package struct KeyringStateMessage: DecodablePeerMessage, WireStruct, Hashable {
     package static let kind = PeerMessageKind.keyringState
+    package static let layout = WireLayout(Self.init, \.ring, \.wantsReply, \.isFinal)
+    package static let isExtensible = false
 
     /// Nil if the sender has no keys.
     var ring: KeyringMetadata?
@@ -13,38 +15,26 @@ package struct KeyringStateMessage: DecodablePeerMessage, Hashable {
     /// own keyring.
     var isFinal = false
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 32)
-        body.write(UInt8((wantsReply ? 1 : 0) | (isFinal ? 2 : 0)))
-        guard let ring else { return body.bytes }
-        body.write(ring.version.number)
-        body.write(ring.primary.rawValue)
-        for key in ring.keys { body.write(key.rawValue) }
-        return body.bytes
-    }
-
     init(_ ring: KeyringMetadata?, wantsReply: Bool = false, isFinal: Bool = false) {
         self.ring = ring
         self.wantsReply = wantsReply
         self.isFinal = isFinal
     }
+}
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count <= 13 + KeyringMetadata.capacity * 4 else { return nil }
-        var reader = ByteReader(Array(body))
-        guard let flags = reader.readUInt8(), flags <= 3 else { return nil }
-        wantsReply = flags & 1 != 0
-        isFinal = flags & 2 != 0
-        guard reader.remaining > 0 else { return }
-        guard let number = reader.readUInt64(), let primary = reader.readUInt32() else {
-            return nil
-        }
-        var keys: [KeyID] = []
-        while reader.remaining > 0 {
-            guard let key = reader.readUInt32() else { return nil }
-            keys.append(KeyID(rawValue: key))
-        }
-        ring = KeyringMetadata(number: number, keys: keys, primary: KeyID(rawValue: primary))
-        guard ring != nil else { return nil }
+extension KeyID: WireStruct {
+    package static let layout = WireLayout(Self.init(rawValue:), \.rawValue)
+}
+
+extension KeyringMetadata: WireValue {
+    package func write(to body: inout ByteWriter) {
+        version.number.write(to: &body)
+        keys.write(to: &body)
+        primary.write(to: &body)
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        let (number, keys) = try (body.read(UInt64.self), body.read([KeyID].self))
+        return try body.read(KeyID.self) { Self(number: number, keys: keys, primary: $0) }
     }
 }

@@ -161,7 +161,7 @@ package struct PubSub {
             disconnectSubscribers(after: gap, context)
         }
         let count = deliverLocally(message.payload, on: message.channel, context)
-        var reply = PublishReplyMessage(count)
+        var reply = PublishReplyMessage(count: count)
         reply.hasSubscribers = !subscriptions.isEmpty
         _ = context.send(reply, requestID, to: peer)
     }
@@ -200,7 +200,7 @@ package struct PubSub {
     package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
         emptyUntil[peer] = nil
         for id in pendingPublishes.keys.sorted() {
-            handlePublishReply(PublishReplyMessage(0), id, from: peer, context)
+            handlePublishReply(PublishReplyMessage(count: 0), id, from: peer, context)
         }
         publications.linkDown(peer)
         for id in pendingQueries.keys.sorted() {
@@ -297,7 +297,6 @@ extension PubSub {
         subscriptions.removeAll(of: MessageStreams.subscriber(number))
         streams.close(number, context)
     }
-
 }
 
 /// The detection of missed messages. A closed connection is the only sign of a gap that Redis
@@ -471,83 +470,66 @@ extension KeyChange.Kind {
     }
 }
 
-extension SubscribersQuery {
+extension SubscribersQuery: WireValue {
+    package var isValid: Bool {
+        if case .matching(let pattern?) = self {
+            pattern.count <= UInt16.max
+        } else {
+            fitsInMessage
+        }
+    }
+
     /// Whether the query is small enough to be sent to other nodes.
     package var fitsInMessage: Bool {
         guard case .channels(let names) = self else { return true }
         return names.reduce(0) { $0 + $1.count + 2 } <= Subscriptions.maxNameBytes
     }
+
+    package func write(to body: inout ByteWriter) {
+        switch self {
+        case .channels(let names): body.write(case: 0, names)
+        case .matching(let pattern): body.write(case: 1, pattern)
+        case .patterns: body.write(case: 2)
+        }
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
+        case 0: try .channels(body.read())
+        case 1: try .matching(body.read())
+        case 2: .patterns
+        default: throw MalformedMessage()
+        }
+    }
 }
 
 /// Requests a peer's subscriber counts for a PUBSUB command.
-package struct SubscribersMessage: DecodablePeerMessage {
+package struct SubscribersMessage: DecodablePeerMessage, WireStruct {
     package static let kind = PeerMessageKind.subscribers
+    package static let layout = WireLayout(Self.init, \.query)
 
     var query: SubscribersQuery
 
-    /// Encodes one byte for the query type, followed by its channel names or pattern.
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 64)
-        switch query {
-        case .channels(let names):
-            body.write(UInt8(0))
-            for name in names { body.write(uint16Prefixed: name) }
-        case .matching(let pattern):
-            body.write(UInt8(1))
-            if let pattern { body.write(uint16Prefixed: pattern) }
-        case .patterns: body.write(UInt8(2))
-        }
-        return body.bytes
-    }
-
     init(_ query: SubscribersQuery) { self.query = query }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        guard let kind = reader.readUInt8() else { return nil }
-        var names: [[UInt8]] = []
-        while reader.remaining > 0 {
-            guard let name = reader.readUInt16Prefixed() else { return nil }
-            names.append(Array(name))
-        }
-        switch (kind, names.count) {
-        case (0, _): query = .channels(names)
-        case (1, 0...1): query = .matching(names.first)
-        case (2, 0): query = .patterns
-        default: return nil
-        }
-    }
 }
 
 /// Reply to `SubscribersMessage` with the number of subscribers to each channel or pattern.
-package struct SubscribersReplyMessage: DecodablePeerMessage, Equatable {
+package struct SubscribersReplyMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.subscribersReply
+    package static let layout = WireLayout(Self.init, \.counts)
 
     var counts: [[UInt8]: Int]
 
     /// Maximum body size in bytes. Names that do not fit are omitted.
     private static let maxBodySize = 16 << 20
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 64)
-        for (name, count) in counts.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
-        where body.bytes.count + name.count + 16 < Self.maxBodySize {
-            body.write(uint16Prefixed: name)
-            body.write(UInt64(count))
-        }
-        return body.bytes
-    }
-
-    init(_ counts: [[UInt8]: Int]) { self.counts = counts }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        counts = [:]
-        while reader.remaining > 0 {
-            guard let name = reader.readUInt16Prefixed(), let count = reader.readCount() else {
-                return nil
-            }
-            counts[Array(name)] = count
+    init(_ counts: [[UInt8]: Int]) {
+        self.counts = counts
+        var excess = counts.keys.reduce(0) { $0 + $1.count + 12 } - Self.maxBodySize
+        guard excess > 0 else { return }
+        for name in counts.keys.sorted(by: { $1.lexicographicallyPrecedes($0) }) where excess > 0 {
+            self.counts[name] = nil
+            excess -= name.count + 12
         }
     }
 }

@@ -235,7 +235,8 @@ struct GrepBudgetTests {
                     search: UInt64(number), requestedAt: .start, deadline: .distantFuture))
         }
         let hit = GrepHit(key: "k", version: .zero, matchingLines: 1)
-        stream.receive(GrepBatchMessage(number: 0, .complete, hits: [hit]), from: 0, now: .start)
+        stream.receive(
+            GrepBatchMessage(number: 0, state: .complete, hits: [hit]), from: 0, now: .start)
         #expect(stream.take() == [], "the other owner may return an earlier key")
         stream.stop()
         #expect(stream.take() == [] && stream.isDone)
@@ -264,7 +265,7 @@ struct GrepBudgetTests {
         let skipped = SkippedPartitions(unavailable: halves[0], stale: halves[1])
         test.change {
             $0.greps.handleGrepBatch(
-                GrepBatchMessage(number: 0, .complete, skipped: skipped), of: 5, epoch: 1,
+                GrepBatchMessage(number: 0, state: .complete, skipped: skipped), of: 5, epoch: 1,
                 $0.context, $0.replica)
         }
         // Both halves were retried on this node, which is at its search limit.

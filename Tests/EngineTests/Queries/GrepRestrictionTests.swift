@@ -112,9 +112,11 @@ struct GrepRestrictionTests {
             let query = plain.restricted(to: scope)
             #expect(Request.grep(query).encoded() == Request.grep(plain).encoded())
             let bytes = encoded(query)
-            #expect(bytes.withUnsafeBytes { GrepOpenMessage(decoding: $0) }?.query.scope == scope)
+            #expect(
+                bytes.withUnsafeBytes { GrepOpenMessage(decoding: $0.bytes) }?.query.scope == scope)
             for length in bytes.indices {
-                #expect(bytes[..<length].withUnsafeBytes { GrepOpenMessage(decoding: $0) } == nil)
+                #expect(
+                    bytes[..<length].withUnsafeBytes { GrepOpenMessage(decoding: $0.bytes) } == nil)
             }
         }
         #expect(encoded(plain.restricted(to: nil, maxConcurrent: 1)) == encoded(plain))

@@ -13,7 +13,9 @@ struct BulkCommandTests {
         let count = MsgpackValidator.defaultLimit / 2
         let reply = CommandReply.array(Array(repeating: .integer(1), count: count))
         let body = ForwardCommandReplyMessage(.atomic(reply, .zero)).encoded()
-        let isDecoded = body.withUnsafeBytes { ForwardCommandReplyMessage(decoding: $0) != nil }
+        let isDecoded = body.withUnsafeBytes {
+            ForwardCommandReplyMessage(decoding: $0.bytes) != nil
+        }
         #expect(isDecoded)
     }
 

@@ -13,7 +13,7 @@ struct ClockSyncTests {
         let test = TestNode()
         let peer = NodeID(high: 2, low: 1)
         let early = ClockReplyMessage(
-            ClusterTime.ClockReading(wall: test.now.wall, clusterTime: test.now.wall))
+            reading: ClusterTime.ClockReading(wall: test.now.wall, clusterTime: test.now.wall))
         func skewAfterReply(to number: UInt64) -> Duration? {
             test.change {
                 let header = $0.context.header(of: .clockReply, request: number)

@@ -129,7 +129,7 @@ struct EvictionRoleTests {
         arguments: [(50, 7000, 50), (5000, 7000, 600), (5000, 6400, 0), (5000, 100, 0)])
     func room(missing: Int, used: Int, evicted: Int) throws {
         let bytes = RoomRequestMessage(missingBytes: missing, bytesPerPartition: 640).encoded()
-        let decoded = bytes.withUnsafeBytes { RoomRequestMessage(decoding: $0) }
+        let decoded = bytes.withUnsafeBytes { RoomRequestMessage(decoding: $0.bytes) }
         #expect(try #require(decoded).bytesToEvict(usedBytes: used, partitions: 10) == evicted)
     }
 }

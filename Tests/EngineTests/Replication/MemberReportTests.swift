@@ -194,13 +194,15 @@ struct ProgressMarkerTests {
             knowsNonEvictingMember: true, marker: marker, startedFrom: ProgressMarker(boot: 2))
         let message = MemberReportMessage(report, markers: [Self.peer: marker])
         let bytes = message.encoded()
-        #expect(bytes.withUnsafeBytes { MemberReportMessage(decoding: $0) } == message)
-        #expect(bytes.dropLast().withUnsafeBytes { MemberReportMessage(decoding: $0) } == nil)
+        #expect(bytes.withUnsafeBytes { MemberReportMessage(decoding: $0.bytes) } == message)
+        #expect(bytes.dropLast().withUnsafeBytes { MemberReportMessage(decoding: $0.bytes) } == nil)
         var withFlags = message
         withFlags.report.flagValues = NodeConfiguration().clusterValues
         withFlags.report.isDiskFull = true
         withFlags.report.hasSpilledValues = true
-        let decoded = withFlags.encoded().withUnsafeBytes { MemberReportMessage(decoding: $0) }
+        let decoded = withFlags.encoded().withUnsafeBytes {
+            MemberReportMessage(decoding: $0.bytes)
+        }
         #expect(decoded == withFlags)
     }
 }

@@ -95,12 +95,14 @@ struct ReconciliationTests {
             }
             var writer = ByteWriter()
             writer.write(symbols, from: 3, of: 200)
-            var reader = ByteReader(writer.bytes)
-            #expect(reader.readSymbols(from: 3, count: count, of: 200) == symbols)
-            #expect(reader.remaining == 0)
+            func decoded(_ bytes: ArraySlice<UInt8>) -> (symbols: [CodedSymbol]?, unread: Int) {
+                var rest = bytes.span.bytes
+                let symbols = try? rest.readSymbols(from: 3, count: count, of: 200)
+                return (symbols, rest.byteCount)
+            }
+            #expect(decoded(writer.bytes[...]) == (symbols, 0))
             for length in writer.bytes.indices {
-                var reader = ByteReader(writer.bytes[..<length])
-                #expect(reader.readSymbols(from: 3, count: count, of: 200) == nil)
+                #expect(decoded(writer.bytes[..<length]).symbols == nil)
             }
         }
     }

@@ -267,15 +267,16 @@ struct KeyTrackingTests {
         let key = VersionedKey(key: "k", state: KeyState(version: version, exists: true))
         var track = TrackMessage(stream: 1)
         (track.sequence, track.heartbeat, track.prefixes, track.keys) = (2, 3, [[], [7]], [key])
-        #expect(track.encoded().withUnsafeBytes { TrackMessage(decoding: $0) } == track)
-        #expect(track.encoded().dropLast().withUnsafeBytes { TrackMessage(decoding: $0) } == nil)
+        #expect(track.encoded().withUnsafeBytes { TrackMessage(decoding: $0.bytes) } == track)
+        #expect(
+            track.encoded().dropLast().withUnsafeBytes { TrackMessage(decoding: $0.bytes) } == nil)
         var reply = InvalidateMessage(stream: 1)
         (reply.heartbeat, reply.confirmed) = (3, PartitionSet([Partition(of: "k")]))
         reply.items = [
             .written("a", version), .removed("b", version), .invalidated(key, cause: version),
         ]
         let bytes = reply.encoded()
-        #expect(bytes.withUnsafeBytes { InvalidateMessage(decoding: $0) } == reply)
-        #expect(bytes.dropLast().withUnsafeBytes { InvalidateMessage(decoding: $0) } == nil)
+        #expect(bytes.withUnsafeBytes { InvalidateMessage(decoding: $0.bytes) } == reply)
+        #expect(bytes.dropLast().withUnsafeBytes { InvalidateMessage(decoding: $0.bytes) } == nil)
     }
 }

@@ -18,12 +18,13 @@ package enum SpecialCase: CaseIterable, Sendable {
         case .fetchReply: self = .copiedByAntiEntropy
         case .horizonStable: self = .tombstonesPurged
         case .readReply:
-            guard let reply = ReadReplyMessage(decoding: body)?.reply, reply.isRecovering else {
+            guard let reply = ReadReplyMessage(decoding: body.bytes)?.reply, reply.isRecovering
+            else {
                 return nil
             }
             self = reply.isProvisional ? .readLocked : .readWhileRecovering
         case .writeReply:
-            switch WriteReplyMessage(decoding: body)?.reply {
+            switch WriteReplyMessage(decoding: body.bytes)?.reply {
             case .superseded: self = .writeSuperseded
             case .supersededMayHaveHeld: self = .writeMayHaveBeenHeld
             case .belowHorizon: self = .writeBelowHorizon
@@ -34,7 +35,7 @@ package enum SpecialCase: CaseIterable, Sendable {
             default: return nil
             }
         case .outcomeReply:
-            switch OutcomeReply(decoding: body) {
+            switch OutcomeReply(decoding: body.bytes) {
             case .accepted: self = .outcomeApplied
             case .rejected: self = .outcomeNotApplied
             default: self = .outcomeUnknown

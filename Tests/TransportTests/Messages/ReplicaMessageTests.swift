@@ -26,11 +26,11 @@ struct ReplicaMessageTests {
     }
 
     private func writeReply(_ bytes: [UInt8]) -> WriteCoordinator.Reply? {
-        bytes.withUnsafeBytes { WriteReplyMessage(decoding: $0)?.reply }
+        bytes.withUnsafeBytes { WriteReplyMessage(decoding: $0.bytes)?.reply }
     }
 
     private func readReply(_ bytes: [UInt8]) -> ReadReplyMessage? {
-        bytes.withUnsafeBytes { ReadReplyMessage(decoding: $0) }
+        bytes.withUnsafeBytes { ReadReplyMessage(decoding: $0.bytes) }
     }
 
     @Test("a record round-trips, and truncated or padded encodings are rejected")
@@ -143,12 +143,13 @@ struct ReplicaMessageTests {
         let message = MissedWriteMessage(
             owner: NodeID(high: 1, low: 2), version: Self.version(7), key: GrepvineKey([7, 8, 9]))
         let bytes = message.encoded()
-        #expect(bytes.withUnsafeBytes { MissedWriteMessage(decoding: $0) } == message)
+        #expect(bytes.withUnsafeBytes { MissedWriteMessage(decoding: $0.bytes) } == message)
         for count in 0...32 {
-            #expect(bytes[..<count].withUnsafeBytes { MissedWriteMessage(decoding: $0) } == nil)
+            #expect(
+                bytes[..<count].withUnsafeBytes { MissedWriteMessage(decoding: $0.bytes) } == nil)
         }
         let long = bytes + [UInt8](repeating: 1, count: GrepvineKey.maxLength)
-        #expect(long.withUnsafeBytes { MissedWriteMessage(decoding: $0) } == nil)
+        #expect(long.withUnsafeBytes { MissedWriteMessage(decoding: $0.bytes) } == nil)
     }
 
     @Test("every read reply round-trips, and a truncated one is rejected")

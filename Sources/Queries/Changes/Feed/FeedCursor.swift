@@ -59,8 +59,8 @@ package struct FeedCursor: Equatable {
             body.write(source.node)
             body.write(source.position.journal, source.position.offset)
             body.write(source.firstOffset, source.priorClock.rawValue)
-            body.write(instant: source.enteredAt)
-            body.write(instant: source.coverageVersion)
+            source.enteredAt.write(to: &body)
+            source.coverageVersion.write(to: &body)
             let flags = UInt8(source.wasTrimmed ? 1 : 0) | UInt8(source.isFromStart ? 2 : 0)
             body.write(flags | UInt8(source.unproven.isEmpty ? 0 : 4))
             if !source.unproven.isEmpty { source.unproven.write(to: &body) }
@@ -104,5 +104,11 @@ extension FeedCursor {
             enteredAt: enteredAt, priorClock: HybridTimestamp(rawValue: clock),
             coverageVersion: version, unproven: unproven, isFromStart: flags & 2 != 0,
             wasTrimmed: flags & 1 != 0)
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readInstant() -> Instant? {
+        readUInt64().map { Instant(nanoseconds: Int64(bitPattern: $0)) }
     }
 }

@@ -1082,30 +1082,16 @@ extension AntiEntropy {
 
 /// Reports that `owner` has missed writes in the given partitions. A coordinator sends it to that
 /// owner and, for partitions that the coordinator does not own, to the other owners.
-package struct ReplicaBehindMessage: DecodablePeerMessage, Equatable {
+package struct ReplicaBehindMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.behind
+    package static let layout = WireLayout(Self.init, \.owner, \.partitions)
 
     var owner: NodeID
     var partitions: PartitionSet
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 144)
-        body.write(owner)
-        partitions.write(to: &body)
-        return body.bytes
-    }
-
     init(_ owner: NodeID, _ partitions: PartitionSet) {
         self.owner = owner
         self.partitions = partitions
-    }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        guard let owner = reader.readNodeID(),
-            let partitions = PartitionSet(reading: &reader)
-        else { return nil }
-        self.init(owner, partitions)
     }
 }
 

@@ -3,17 +3,39 @@ package import GrepvineDistCore
 /// Carries salted Merkle tree hashes of the partitions that two owners share. The root is sent
 /// first, and leaves only for branches that differ, so replicas in sync exchange one small message
 /// each way (rule A1).
-package struct MerkleCompareMessage: DecodablePeerMessage, Equatable {
+package struct MerkleCompareMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.merkleCompare
+    package static let layout = WireLayout(Self.init, \.salt, \.content)
 
     /// The level of the tree to compare.
-    enum Content: Equatable {
+    enum Content: Equatable, WireValue {
         case root(UInt64)
         case leaves([Leaf])
+
+        func write(to body: inout ByteWriter) {
+            switch self {
+            case .root(let hash): body.write(case: 0, hash)
+            case .leaves(let leaves): body.write(case: 1, leaves)
+            }
+        }
+
+        static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+            switch try body.read(UInt8.self) {
+            case 0: try .root(body.read())
+            case 1: try .leaves(body.read())
+            default: throw MalformedMessage()
+            }
+        }
+
+        var isValid: Bool {
+            if case .leaves(let leaves) = self { leaves.count <= Partition.count } else { true }
+        }
     }
 
     /// The salted hash of one partition's digest.
-    struct Leaf: Equatable {
+    struct Leaf: Equatable, WireStruct {
+        static let layout = WireLayout(Self.init, \.partition, \.hash)
+
         let partition: Partition
         let hash: UInt64
     }
@@ -21,98 +43,43 @@ package struct MerkleCompareMessage: DecodablePeerMessage, Equatable {
     var salt: UInt64
     var content: Content
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 32)
-        body.write(salt)
-        switch content {
-        case .root(let hash):
-            body.write(UInt8(0))
-            body.write(hash)
-        case .leaves(let leaves):
-            body.write(UInt8(1))
-            body.write(UInt16(leaves.count))
-            for leaf in leaves {
-                body.write(leaf.partition.number)
-                body.write(leaf.hash)
-            }
-        }
-        return body.bytes
-    }
-
     init(salt: UInt64, _ content: Content) {
         self.salt = salt
         self.content = content
-    }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        guard let salt = reader.readUInt64(), let kind = reader.readUInt8() else { return nil }
-        self.salt = salt
-        switch kind {
-        case 0:
-            guard let hash = reader.readUInt64() else { return nil }
-            content = .root(hash)
-        case 1:
-            let leaves = reader.readList(count: reader.readUInt16(), upTo: Partition.count) {
-                guard let partition = $0.readPartition() else { return Leaf?.none }
-                return $0.readUInt64().map { Leaf(partition: partition, hash: $0) }
-            }
-            guard let leaves else { return nil }
-            content = .leaves(leaves)
-        default: return nil
-        }
     }
 }
 
 /// Reply to `MerkleCompareMessage`: the roots are equal, the sender's branch hashes if they are
 /// not, or the partitions whose leaves differ.
-package enum MerkleCompareReplyMessage: DecodablePeerMessage, Equatable {
+package enum MerkleCompareReplyMessage: DecodablePeerMessage, WireValue, Equatable {
     package static let kind = PeerMessageKind.merkleCompareReply
 
     case equal
     case branches([UInt64])
     case differing([Partition])
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 1 + 8 * MerkleTree.branches)
+    package func write(to body: inout ByteWriter) {
         switch self {
-        case .equal: body.write(UInt8(0))
-        case .branches(let hashes):
-            body.write(UInt8(1))
-            for hash in hashes { body.write(hash) }
-        case .differing(let partitions):
-            body.write(UInt8(2))
-            body.write(partitions)
-        }
-        return body.bytes
-    }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        switch reader.readUInt8() {
-        case 0: self = .equal
-        case 1:
-            guard let hashes = reader.readList(count: MerkleTree.branches, { $0.readUInt64() })
-            else { return nil }
-            self = .branches(hashes)
-        case 2:
-            guard let partitions = reader.readPartitions() else { return nil }
-            self = .differing(partitions)
-        default: return nil
+        case .equal: body.write(case: 0)
+        case .branches(let hashes): body.write(case: 1, hashes)
+        case .differing(let partitions): body.write(case: 2, partitions)
         }
     }
-}
 
-extension ByteWriter {
-    /// Writes a 16-bit count followed by the 16-bit partition numbers.
-    mutating func write(_ partitions: [Partition]) {
-        write(UInt16(partitions.count))
-        for partition in partitions { write(partition.number) }
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
+        case 0: .equal
+        case 1: try .branches(body.read())
+        case 2: try .differing(body.read())
+        default: throw MalformedMessage()
+        }
     }
-}
 
-extension ByteReader {
-    mutating func readPartitions() -> [Partition]? {
-        readList(count: readUInt16(), upTo: Partition.count) { $0.readPartition() }
+    package var isValid: Bool {
+        switch self {
+        case .equal: true
+        case .branches(let hashes): hashes.count == MerkleTree.branches
+        case .differing(let partitions): partitions.count <= Partition.count
+        }
     }
 }

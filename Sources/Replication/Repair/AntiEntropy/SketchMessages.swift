@@ -1,14 +1,17 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// Starts an anti-entropy exchange, or requests more of the peer's sketch: a compact encoding of
 /// its record IDs, from which the sender decodes which records differ. The frame's request ID
 /// identifies the exchange (rule A2).
-package enum SketchMessage: DecodablePeerMessage, Equatable {
+package enum SketchMessage: DecodablePeerMessage, WireValue, Equatable {
     package static let kind = PeerMessageKind.sketch
 
     /// The parameters of an exchange, which covers the records of `partitions` with timestamps up
     /// to `limit`.
-    package struct OpenRequest: Equatable {
+    package struct OpenRequest: Equatable, WireStruct {
+        package static let layout = WireLayout(
+            Self.init, \.partitions, \.salt, \.limit, \.entryCount, \.digest, \.expectedDifferences)
+
         var partitions: [Partition]
         var salt: UInt64
         var limit: HybridTimestamp
@@ -17,6 +20,8 @@ package enum SketchMessage: DecodablePeerMessage, Equatable {
         var digest: PartitionDigest
         /// The sender's estimate of the number of differing entries.
         var expectedDifferences: UInt32
+
+        package var isValid: Bool { partitions.count <= Partition.count }
     }
 
     case open(OpenRequest)
@@ -24,47 +29,25 @@ package enum SketchMessage: DecodablePeerMessage, Equatable {
     /// decode which records differ.
     case more(UInt32)
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 64)
+    package func write(to body: inout ByteWriter) {
         switch self {
-        case .open(let opening):
-            body.write(UInt8(0))
-            body.write(opening.partitions)
-            body.write(opening.salt)
-            body.write(opening.limit.rawValue)
-            body.write(opening.entryCount)
-            body.write(opening.digest)
-            body.write(opening.expectedDifferences)
-        case .more(let count):
-            body.write(UInt8(1))
-            body.write(count)
+        case .open(let request): body.write(case: 0, request)
+        case .more(let count): body.write(case: 1, count)
         }
-        return body.bytes
     }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        switch reader.readUInt8() {
-        case 0:
-            guard let partitions = reader.readPartitions(), let salt = reader.readUInt64(),
-                let limit = reader.readUInt64(), let entries = reader.readUInt32(),
-                let digest = reader.readDigest(), let expectedDifferences = reader.readUInt32()
-            else { return nil }
-            self = .open(
-                OpenRequest(
-                    partitions: partitions, salt: salt, limit: HybridTimestamp(rawValue: limit),
-                    entryCount: entries, digest: digest, expectedDifferences: expectedDifferences))
-        case 1:
-            guard let count = reader.readUInt32() else { return nil }
-            self = .more(count)
-        default: return nil
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
+        case 0: try .open(body.read())
+        case 1: try .more(body.read())
+        default: throw MalformedMessage()
         }
     }
 }
 
 /// Reply to `SketchMessage`: the digests are equal, the full list of entry IDs, more coded symbols,
 /// or a rejection.
-package enum SketchReplyMessage: DecodablePeerMessage, Equatable {
+package enum SketchReplyMessage: DecodablePeerMessage, WireValue, Equatable {
     package static let kind = PeerMessageKind.sketchReply
 
     case equal
@@ -77,63 +60,33 @@ package enum SketchReplyMessage: DecodablePeerMessage, Equatable {
     /// The sender no longer has state for the exchange, or cannot serve one of its partitions.
     case unavailable
 
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 64)
+    package func write(to body: inout ByteWriter) {
         switch self {
-        case .equal: body.write(UInt8(0))
-        case .list(let entryIDs):
-            body.write(UInt8(1))
-            body.write(entryIDs: entryIDs)
+        case .equal: body.write(case: 0)
+        case .list(let entryIDs): body.write(case: 1, entryIDs)
         case .symbols(let symbols, let first, let entries):
-            body.write(UInt8(2))
-            body.write(first)
-            body.write(entries)
-            body.write(UInt32(symbols.count))
+            body.write(case: 2, first, entries, UInt32(symbols.count))
             body.write(symbols, from: Int(first), of: Int(entries))
-        case .busy: body.write(UInt8(3))
-        case .unavailable: body.write(UInt8(4))
-        }
-        return body.bytes
-    }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        switch reader.readUInt8() {
-        case 0: self = .equal
-        case 1:
-            guard let entryIDs = reader.readEntryIDs() else { return nil }
-            self = .list(entryIDs)
-        case 2:
-            guard let first = reader.readUInt32(), let entries = reader.readUInt32(),
-                let count = reader.readUInt32(), first <= 1 << 24,
-                let symbols = reader.readSymbols(
-                    from: Int(first), count: Int(count), of: Int(entries))
-            else { return nil }
-            self = .symbols(symbols, first: first, entries: entries)
-        case 3: self = .busy
-        case 4: self = .unavailable
-        default: return nil
+        case .busy: body.write(case: 3)
+        case .unavailable: body.write(case: 4)
         }
     }
-}
 
-extension ByteWriter {
-    /// Writes a 32-bit count followed by the 64-bit entry IDs.
-    mutating func write(entryIDs: [UInt64]) {
-        write(UInt32(entryIDs.count))
-        for id in entryIDs { write(id) }
-    }
-}
-
-extension ByteReader {
-    mutating func readEntryIDs() -> [UInt64]? {
-        guard let count = readUInt32(), remaining / 8 >= Int(count) else { return nil }
-        var entryIDs: [UInt64] = []
-        entryIDs.reserveCapacity(Int(count))
-        for _ in 0..<count {
-            guard let id = readUInt64() else { return nil }
-            entryIDs.append(id)
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        switch try body.read(UInt8.self) {
+        case 0: .equal
+        case 1: try .list(body.read())
+        case 2: try readSymbols(from: &body)
+        case 3: .busy
+        case 4: .unavailable
+        default: throw MalformedMessage()
         }
-        return entryIDs
+    }
+
+    private static func readSymbols(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        let first = try body.read(UInt32.self) { $0 <= 1 << 24 ? $0 : nil }
+        let (entries, count) = try (body.read(UInt32.self), body.read(UInt32.self))
+        let symbols = try body.readSymbols(from: Int(first), count: Int(count), of: Int(entries))
+        return .symbols(symbols, first: first, entries: entries)
     }
 }

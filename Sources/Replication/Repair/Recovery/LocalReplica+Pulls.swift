@@ -13,7 +13,7 @@ extension LocalReplica {
     ) -> [UInt8]? {
         let partition = request.partition
         guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition) else {
-            return RecoveryPullReplyMessage(.notOwner, horizon: .none).encoded()
+            return RecoveryPullReplyMessage(status: .notOwner, horizon: .none).encoded()
         }
         // Serve no page while a transaction on this partition is unresolved: the recovering peer
         // has lost the transaction's locks (intents) and could miss its writes.
@@ -29,7 +29,7 @@ extension LocalReplica {
         }
         adoptHorizon(request.horizon, of: partition, context)
         var reply = RecoveryPullReplyMessage(
-            .page, isRecovering: state(of: partition, context).isRecovering,
+            status: .page, isRecovering: state(of: partition, context).isRecovering,
             horizon: horizons[partition])
         (reply.isServingClients, reply.resetLimit) = (context.isServingClients, resetLimit)
         reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty

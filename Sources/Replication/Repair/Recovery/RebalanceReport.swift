@@ -3,11 +3,15 @@ import GrepvineStorage
 
 /// `rebalanceReport`: a node's progress in receiving partitions, and the space that it has for
 /// more. A node sends it to its peers when it changes, and periodically while anything is moving.
-package struct RebalanceReport: DecodablePeerMessage, Equatable {
+package struct RebalanceReport: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.rebalanceReport
+    package static let layout = WireLayout(
+        Self.init, \.flags, \.epoch, \.settingsVersion, \.copied, \.caughtUp, \.recovering,
+        \.dataBytes, \.capacityBytes, \.evictableBytes, \.receivedBytes, \.savedBytes,
+        \.maxUncompressedBytes)
 
     /// Properties of the reporting node.
-    package struct Flags: OptionSet {
+    package struct Flags: OptionSet, WireValue {
         package let rawValue: UInt8
 
         package init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -26,7 +30,7 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         package static let isStopping = Flags(rawValue: 32)
     }
 
-    package var flags: Flags = []
+    package var flags: Flags
     /// The node's topology epoch, and the version of the cluster settings that it has applied.
     package var epoch: UInt64 = 0
     var settingsVersion: UInt64 = 0
@@ -52,53 +56,17 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
     /// An allowance for the originals that stay in the log until the next checkpoint.
     private static let transientBytes = 256 << 20
 
-    package init() {}
-
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 448)
-        body.write(flags.rawValue)
-        body.write(epoch)
-        body.write(settingsVersion)
-        for count in [dataBytes, capacityBytes ?? 0, receivedBytes] { body.write(UInt64(count)) }
-        copied.write(to: &body)
-        caughtUp.write(to: &body)
-        recovering.write(to: &body)
-        for count in [savedBytes, maxUncompressedBytes, evictableBytes] {
-            body.write(UInt64(count))
-        }
-        return body.bytes
-    }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        var reader = ByteReader(Array(body))
-        func readCount() -> Int? { reader.readUInt64().map { Int(min($0, 1 << 48)) } }
-        guard let flags = reader.readUInt8(), let epoch = reader.readUInt64(),
-            let settingsVersion = reader.readUInt64(), let dataBytes = readCount(),
-            let capacity = readCount(), let receivedBytes = readCount(),
-            let copied = PartitionSet(reading: &reader),
-            let caughtUp = PartitionSet(reading: &reader),
-            let recovering = PartitionSet(reading: &reader)
-        else { return nil }
-        (self.flags, self.epoch, self.settingsVersion) = (
-            Flags(rawValue: flags), epoch, settingsVersion
-        )
-        (self.dataBytes, self.receivedBytes) = (dataBytes, receivedBytes)
-        capacityBytes = capacity == 0 ? nil : capacity
-        (self.copied, self.caughtUp, self.recovering) = (copied, caughtUp, recovering)
-        guard let saved = readCount(), let uncompressed = readCount(), let evictable = readCount()
-        else { return nil }
-        (savedBytes, maxUncompressedBytes) = (saved, uncompressed)
-        evictableBytes = min(evictable, dataBytes)
-    }
+    package var isValid: Bool { evictableBytes <= dataBytes }
 }
 
 extension RebalanceReport {
+    package init() { self.init(flags: []) }
+
     /// Describes this node. `known` has the flags that neither the context nor the replica shows.
     package init(
         _ known: Flags, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        self.init()
-        flags = known
+        self.init(flags: known)
         if replica.moves.awaitsCheckpoint { flags.insert(.isReceiving) }
         if context.votes != nil { flags.insert(.isVoter) }
         (epoch, settingsVersion) = (context.epoch, context.topology?.settings.version ?? 0)
@@ -110,7 +78,8 @@ extension RebalanceReport {
         savedBytes = max(0, replica.store.savedBytes)
         let policy = context.limits.eviction
         if policy != .noeviction {
-            evictableBytes = replica.store.evictableBytes(onlyExpiring: policy == .volatileS3fifo)
+            let evictable = replica.store.evictableBytes(onlyExpiring: policy == .volatileS3fifo)
+            evictableBytes = min(evictable, dataBytes)
             // A new node begins to evict once it is a member.
             if replica.store.isEvicting || known.contains(.wantsToJoin) { flags.insert(.evicts) }
         }

@@ -251,7 +251,7 @@ extension TombstoneGC {
         round.isAwaitingAcks = true
         round.deadline = context.now.instant + context.timeouts.operation
         rounds[partition] = round
-        let message = HorizonProposeMessage(partition, round.limit)
+        let message = HorizonProposeMessage(partition: partition, limit: round.limit)
         for owner in others {
             _ = context.send(message, round.request, to: owner)
         }
@@ -264,7 +264,7 @@ extension TombstoneGC {
         _ message: HorizonProposeMessage, _ request: UInt64, from peer: NodeID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        var ack = HorizonAckMessage(nil)
+        var ack = HorizonAckMessage(digest: nil)
         let partition = message.partition
         if replica.state(of: partition, context).countsForQuorum,
             context.clock.observe(message.limit, at: context.now.wall)
@@ -332,7 +332,7 @@ extension TombstoneGC {
         _ replica: LocalReplica
     ) {
         context.metrics.tombstoneGC.completedRounds += 1
-        let message = HorizonStableMessage(partition, round.limit)
+        let message = HorizonStableMessage(partition: partition, limit: round.limit)
         for owner in round.participants where owner != context.id {
             _ = context.send(message, context.nextID(), to: owner)
         }
@@ -514,7 +514,8 @@ extension TombstoneGC {
                 handleSynced(join.partition, join.request, from: context.id)
             } else {
                 _ = context.send(
-                    HorizonSyncedMessage(join.partition), join.request, to: join.coordinator)
+                    HorizonSyncedMessage(partition: join.partition), join.request,
+                    to: join.coordinator)
             }
         }
     }

@@ -14,11 +14,11 @@ package enum FanOutReplies {
         var reader = BatchFrameReader(body)
         switch FrameKind(rawValue: header.kind) {
         case .writeReply:
-            guard let message = WriteReplyMessage(decoding: body) else { return false }
+            guard let message = WriteReplyMessage(decoding: body.bytes) else { return false }
             write(header.requestID, message.reply)
             return true
         case .readReply:
-            guard let message = ReadReplyMessage(decoding: body) else { return false }
+            guard let message = ReadReplyMessage(decoding: body.bytes) else { return false }
             read(header.requestID) { _ in message.reply }
             return true
         case .writeBatchReply: while let id = reader.nextID() { write(id, .accepted) }

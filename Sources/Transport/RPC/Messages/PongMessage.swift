@@ -15,9 +15,9 @@ package struct PongMessage: Hashable, Sendable {
         return body.bytes
     }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count.isMultiple(of: 16) else { return nil }
-        suspects = stride(from: 0, to: body.count, by: 16).map {
+    package init?(decoding body: RawSpan) {
+        guard body.byteCount.isMultiple(of: 16) else { return nil }
+        suspects = stride(from: 0, to: body.byteCount, by: 16).map {
             NodeID(high: body.word(at: $0), low: body.word(at: $0 + 8))
         }
     }

@@ -105,8 +105,8 @@ package struct WriteReplyMessage {
 
     package init(_ reply: WriteCoordinator.Reply) { self.reply = reply }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 24 else { return nil }
+    package init?(decoding body: RawSpan) {
+        guard body.byteCount == 24 else { return nil }
         switch body.word(at: 0) {
         case 0: reply = .accepted
         case 1: reply = .superseded(body.version(at: 8))
@@ -230,12 +230,12 @@ package struct MissedWriteMessage: Hashable, Sendable {
         return body.bytes
     }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
+    package init?(decoding body: RawSpan) {
         let maxSize = Self.headerSize + GrepvineKey.maxLength
-        guard body.count > Self.headerSize, body.count <= maxSize else { return nil }
+        guard body.byteCount > Self.headerSize, body.byteCount <= maxSize else { return nil }
         owner = NodeID(high: body.word(at: 0), low: body.word(at: 8))
         version = body.version(at: 16)
-        key = GrepvineKey(Array(body[Self.headerSize...]))
+        key = GrepvineKey([UInt8](copying: body.extracting(Self.headerSize...)))
     }
 }
 
@@ -280,8 +280,8 @@ package struct ReadReplyMessage {
 
     package init(_ reply: ReplicaReadReply?) { self.reply = reply }
 
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count >= 24 else { return nil }
+    package init?(decoding body: RawSpan) {
+        guard body.byteCount >= 24 else { return nil }
         let header = body.word(at: 0)
         guard header >> 18 == 0,
             let state = ReplicaReadReply.State(rawValue: UInt8(truncatingIfNeeded: header >> 8))
@@ -293,12 +293,12 @@ package struct ReadReplyMessage {
             reply = .absent(stablePoint: version.clock, isRecovering: isRecovering)
         }
         reply.isProvisional = header & 1 << 17 != 0
-        switch (header & 0xff, body.count) {
+        switch (header & 0xff, body.byteCount) {
         case (0, 24): self.reply = nil
         case (1, 24): self.reply = reply
         case (2, _):
-            let bytes = UnsafeRawBufferPointer(rebasing: body[24...])
-            guard let record = Record(decoding: bytes.bytes), record.version == reply.version,
+            guard let record = Record(decoding: body.extracting(24...)),
+                record.version == reply.version,
                 state != .absent, state != .evicted,
                 (record.kind == .tombstone) == (state == .tombstone)
             else { return nil }
@@ -349,4 +349,20 @@ extension UnsafeRawBufferPointer {
         GrepvineVersion(
             clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))
     }
+}
+
+extension RawSpan {
+    /// Returns the little-endian 64-bit integer at `offset`, which must be within the bounds.
+    package func word(at offset: Int) -> UInt64 {
+        UInt64(littleEndian: unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self))
+    }
+
+    package func version(at offset: Int) -> GrepvineVersion {
+        GrepvineVersion(
+            clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))
+    }
+}
+
+extension [UInt8] {
+    package init(copying bytes: RawSpan) { self = bytes.withUnsafeBytes { Array($0) } }
 }

@@ -112,11 +112,11 @@ final class JournalReader {
             var rest = bytes
             while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
                 if header.kind == JournalBatchMessage.kind.rawValue,
-                    let batch = JournalBatchMessage(decoding: body)
+                    let batch = JournalBatchMessage(decoding: body.bytes)
                 {
                     batches[header.requestID, default: []].append(batch)
                 } else if header.kind == JournalInspectReply.kind.rawValue {
-                    inspected = JournalInspectReply(decoding: body)
+                    inspected = JournalInspectReply(decoding: body.bytes)
                 }
                 rest = UnsafeRawBufferPointer(rebasing: rest[length...])
             }

@@ -41,7 +41,7 @@ extension MessageKind {
         -> MessageKind
     {
         MessageKind(name: "\(Message.kind)", samples: samples.map { $0.encoded() }) {
-            Message(decoding: $0)?.encoded()
+            Message(decoding: $0.bytes)?.encoded()
         }
     }
 

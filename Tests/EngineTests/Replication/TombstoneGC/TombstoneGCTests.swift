@@ -130,7 +130,9 @@ struct LostPurgeResultTests {
         let (partition, limit) = (
             Partition(of: GrepvineKey("k")), HybridTimestamp(cluster.nodes[1].now.wall)
         )
-        let (proposal, coordinator) = (HorizonProposeMessage(partition, limit), cluster.nodes[1])
+        let (proposal, coordinator) = (
+            HorizonProposeMessage(partition: partition, limit: limit), cluster.nodes[1]
+        )
         for test in [cluster.nodes[0], cluster.nodes[2]] {
             let header = FrameHeader(kind: HorizonProposeMessage.kind.rawValue, requestID: 1)
             proposal.encoded().withUnsafeBytes {

@@ -28,7 +28,7 @@ struct DisposableMemberTests {
         let shared = store.topology.partitions(sharedBy: ClusterView.id(4), and: ClusterView.id(5))
         #expect(!shared.isEmpty && next.rebalance.resets.keys.sorted() == shared)
         let decoded = TopologyMessage(next).encoded().withUnsafeBytes {
-            TopologyMessage(decoding: $0)
+            TopologyMessage(decoding: $0.bytes)
         }
         #expect(decoded?.topology == next)
     }

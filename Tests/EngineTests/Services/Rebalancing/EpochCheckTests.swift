@@ -39,7 +39,10 @@ struct EpochCheckTests {
         case .pull:
             let pull = RecoveryPullMessage(
                 partition: Partition(of: key), cursor: 0, digest: .empty, horizon: .none)
-            return (pull.encoded(), RecoveryPullReplyMessage(.notOwner, horizon: .none).encoded())
+            return (
+                pull.encoded(),
+                RecoveryPullReplyMessage(status: .notOwner, horizon: .none).encoded()
+            )
         default:
             return (id + [UInt8(key.bytes.count), 0] + key.bytes, ReadReplyMessage(nil).encoded())
         }

@@ -68,33 +68,30 @@ extension ByteWriter {
     }
 }
 
-extension ByteReader {
+extension RawSpan {
     /// Decodes `count` symbols, starting at index `first`, of a set of `entries` elements.
-    package mutating func readSymbols(
-        from first: Int, count: Int, of entries: Int
-    ) -> [CodedSymbol]? {
-        guard count >= 0, count <= remaining / 13 else { return nil }
+    package mutating func readSymbols(from first: Int, count: Int, of entries: Int)
+        throws(MalformedMessage) -> [CodedSymbol]
+    {
         var symbols: [CodedSymbol] = []
-        symbols.reserveCapacity(count)
         for index in first..<first + count {
-            guard let sum = readUInt64(), let checksum = readUInt32(), let deviation = readSigned()
-            else { return nil }
-            let count = CodedSymbol.expectedCount(index, of: entries) &+ deviation
-            symbols.append(CodedSymbol(sum: sum, checksum: checksum, count: count))
+            let expected = CodedSymbol.expectedCount(index, of: entries)
+            symbols.append(
+                try CodedSymbol(sum: read(), checksum: read(), count: expected &+ readSigned()))
         }
         return symbols
     }
 
-    private mutating func readSigned() -> Int64? {
+    private mutating func readSigned() throws(MalformedMessage) -> Int64 {
         var number: UInt64 = 0
         for shift in stride(from: UInt64(0), through: 63, by: 7) {
-            guard let byte = readUInt8() else { return nil }
+            let byte = try read(UInt8.self)
             number |= UInt64(byte & 0x7f) << shift
             guard byte & 0x80 == 0 else { continue }
             // Reject non-canonical varints: a trailing zero byte, or bits beyond the 64th.
-            if (byte == 0 && shift > 0) || (shift == 63 && byte > 1) { return nil }
+            if (byte == 0 && shift > 0) || (shift == 63 && byte > 1) { break }
             return Int64(bitPattern: number >> 1) ^ -Int64(bitPattern: number & 1)
         }
-        return nil
+        throw MalformedMessage()
     }
 }

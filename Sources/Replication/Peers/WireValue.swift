@@ -1,0 +1,225 @@
+package import GrepvineDistCore
+import GrepvineTransport
+
+/// A value in a message between nodes (docs/reference/protocol.md). The encoding has no names and
+/// no padding: the fields follow each other in the order of a `WireLayout`.
+///
+/// A peer's bytes are untrusted. Decoding reads from a `RawSpan`, which checks all bounds, and
+/// shortens the span by what it has read.
+package protocol WireValue {
+    func write(to body: inout ByteWriter)
+    static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self
+    /// Whether the value is within the bounds that its users rely on. `RawSpan.read` checks it at
+    /// every depth.
+    var isValid: Bool { get }
+}
+
+extension WireValue {
+    package var isValid: Bool { true }
+}
+
+/// The error for bytes that are not a valid message.
+package struct MalformedMessage: Error {
+    package init() {}
+}
+
+/// A struct that is encoded as the list of its fields.
+package protocol WireStruct: WireValue {
+    static var layout: WireLayout<Self> { get }
+}
+
+extension WireStruct {
+    package func write(to body: inout ByteWriter) { Self.layout.write(self, &body) }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try layout.read(&body)
+    }
+}
+
+/// The fields of a struct, in the order of its initializer's parameters. With the memberwise
+/// initializer, a field that is missing from the list is a compile error.
+///
+/// A key path costs tens of nanoseconds, so the items of bulk messages implement `WireValue`
+/// directly. The type is `Sendable` because its closures capture only an initializer and key paths.
+package struct WireLayout<Value>: @unchecked Sendable {
+    fileprivate let write: (Value, inout ByteWriter) -> Void
+    fileprivate let read: (inout RawSpan) throws(MalformedMessage) -> Value
+
+    package init<each Field: WireValue>(
+        _ make: @escaping (repeat each Field) -> Value, _ fields: repeat KeyPath<Value, each Field>
+    ) {
+        write = { value, body in repeat value[keyPath: each fields].write(to: &body) }
+        read = { (body) throws(MalformedMessage) in make(repeat try body.read((each Field).self)) }
+    }
+}
+
+extension ByteWriter {
+    /// Writes a case of an enum: its number in one byte, followed by its associated values.
+    package mutating func write<each Field: WireValue>(case tag: UInt8, _ fields: repeat each Field)
+    {
+        write(tag)
+        repeat (each fields).write(to: &self)
+    }
+}
+
+extension RawSpan {
+    /// Removes a value from the front of the span, and checks it.
+    package mutating func read<Value: WireValue>(_: Value.Type = Value.self)
+        throws(MalformedMessage) -> Value
+    {
+        let value = try Value.read(from: &self)
+        guard value.isValid else { throw MalformedMessage() }
+        return value
+    }
+
+    /// Removes a value of another type, and converts it. `convert` returns nil if it is invalid.
+    package mutating func read<Form: WireValue, Value>(
+        _: Form.Type, _ convert: (Form) -> Value?
+    ) throws(MalformedMessage) -> Value {
+        guard let value = convert(try read()) else { throw MalformedMessage() }
+        return value
+    }
+
+    /// Removes `count` bytes, and parses them in place. `parse` returns nil if they are invalid.
+    package mutating func read<Value>(count: Int, _ parse: (RawSpan) -> Value?)
+        throws(MalformedMessage) -> Value
+    {
+        guard count <= byteCount, let value = parse(extracting(first: count)) else {
+            throw MalformedMessage()
+        }
+        self = extracting(droppingFirst: count)
+        return value
+    }
+}
+
+extension WireValue where Self: FixedWidthInteger & BitwiseCopyable {
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try body.read(count: bitWidth / 8) {
+            Self(littleEndian: $0.unsafeLoadUnaligned(as: Self.self))
+        }
+    }
+}
+
+extension UInt8: WireValue {
+    package func write(to body: inout ByteWriter) { body.write(self) }
+}
+
+extension UInt16: WireValue {
+    package func write(to body: inout ByteWriter) { body.write(self) }
+}
+
+extension UInt32: WireValue {
+    package func write(to body: inout ByteWriter) { body.write(self) }
+}
+
+extension UInt64: WireValue {
+    package func write(to body: inout ByteWriter) { body.write(self) }
+}
+
+extension Int64: WireValue {
+    package func write(to body: inout ByteWriter) { body.write(UInt64(bitPattern: self)) }
+}
+
+/// A count or a size. It saturates at `ByteReader.maxCount`, so that sums cannot overflow.
+extension Int: WireValue {
+    package func write(to body: inout ByteWriter) {
+        body.write(UInt64(clamping: Swift.min(self, ByteReader.maxCount)))
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try body.read(UInt64.self) { $0 <= ByteReader.maxCount ? Int($0) : nil }
+    }
+}
+
+/// A duration saturates at 2⁵² nanoseconds, or 52 days, so that adding it to a time cannot overflow.
+extension Duration: WireValue {
+    private static let maxNanoseconds: UInt64 = 1 << 52
+
+    package func write(to body: inout ByteWriter) {
+        body.write(UInt64(clamping: min(self, .nanoseconds(Self.maxNanoseconds)).wholeNanoseconds))
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try body.read(UInt64.self) { $0 <= maxNanoseconds ? .nanoseconds($0) : nil }
+    }
+}
+
+extension Bool: WireValue {
+    package func write(to body: inout ByteWriter) { body.write(UInt8(self ? 1 : 0)) }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try body.read(UInt8.self) { $0 <= 1 ? $0 == 1 : nil }
+    }
+}
+
+extension String: WireValue {
+    package func write(to body: inout ByteWriter) { Array(utf8).write(to: &body) }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        String(decoding: try body.read([UInt8].self), as: UTF8.self)
+    }
+}
+
+extension WireValue where Self: RawRepresentable, RawValue: WireValue {
+    package func write(to body: inout ByteWriter) { rawValue.write(to: &body) }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try body.read(RawValue.self, Self.init(rawValue:))
+    }
+}
+
+extension Optional: WireValue where Wrapped: WireValue {
+    package func write(to body: inout ByteWriter) {
+        (self != nil).write(to: &body)
+        self?.write(to: &body)
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        try body.read(Bool.self) ? body.read(Wrapped.self) : nil
+    }
+}
+
+/// A 32-bit count, followed by the elements. A list grows as it is read, so a false count causes
+/// no allocation.
+extension Array: WireValue where Element: WireValue {
+    package func write(to body: inout ByteWriter) {
+        body.write(UInt32(count))
+        if Element.self == UInt8.self { return withUnsafeBytes { body.write(raw: $0) } }
+        for element in self { element.write(to: &body) }
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        let count = Int(try body.read(UInt32.self))
+        if Element.self == UInt8.self {
+            return try body.read(count: count) { [UInt8](copying: $0) as? Self }
+        }
+        var list: Self = []
+        while list.count < count { list.append(try body.read()) }
+        return list
+    }
+}
+
+/// A list of keys and values, sorted by their encoding so that equal dictionaries have equal bytes.
+extension Dictionary: WireValue where Key: WireValue, Value: WireValue {
+    package func write(to body: inout ByteWriter) {
+        let entries = map { key, value in
+            var entry = ByteWriter()
+            key.write(to: &entry)
+            value.write(to: &entry)
+            return entry.bytes
+        }
+        body.write(UInt32(count))
+        for entry in entries.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            body.write(raw: entry)
+        }
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        var entries: Self = [:]
+        for _ in 0..<(try body.read(UInt32.self)) {
+            let key = try body.read(Key.self)
+            entries[key] = try body.read(Value.self)
+        }
+        return entries
+    }
+}
