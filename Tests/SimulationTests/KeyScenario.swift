@@ -58,6 +58,20 @@ struct KeyScenario {
         }
     }
 
+    /// Crashes a machine for good, and waits until the others have declared it dead.
+    func lose(_ machine: Int) {
+        simulator.machines[machine].isInService = false
+        simulator.crash(machine)
+        advance(10_000)
+    }
+
+    /// Loses a machine, and starts the removal of its node.
+    func remove(_ machine: Int) {
+        lose(machine)
+        simulator.submit(.remove([simulator.machines[machine].name], force: false))
+        advance(100)
+    }
+
     func node<Result>(_ machine: Int, _ inspect: (Node) -> Result) -> Result? {
         simulator.machines[machine].process.map { inspect($0.node) }
     }

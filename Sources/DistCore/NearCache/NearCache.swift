@@ -71,6 +71,9 @@ package struct NearCache: Sendable {
             table[slot].version >= atLeast ?? .zero
         {
             if isConfirmed(slot, at: now) {
+                costlyInvariant(
+                    holders[table[slot].holder].connection != nil, rule: "N1",
+                    "a key is served although the connection that tracked it has closed")
                 table.recordUse(of: slot)
                 counters.hits += 1
                 return .some(table[slot].entry)
@@ -114,6 +117,8 @@ package struct NearCache: Sendable {
         guard let fill = fills[key], fill.request == request else { return }
         fills[key] = nil
         guard case .tracked(let entry) = response, fill.admits(entry) else { return }
+        costlyInvariant(
+            slot(of: key) == nil, rule: "N1", "a key was cached while its read was in flight")
         var item = NearCacheTable.Item()
         (item.key, item.hash, item.entry) = (key.bytes, hash(of: key), entry)
         item.version = entry?.version ?? fill.atLeast

@@ -110,7 +110,8 @@ package struct Topology: Hashable, Sendable {
                 cluster: cluster, clusterID: clusterID, epoch: 1, replicas: replicas,
                 members: members, owners: owners, settings: settings)
         else {
-            preconditionFailure(
+            invariantFailure(
+                rule: "P1",
                 "placement produced an invalid topology for \(members.count) members and"
                     + " \(replicas) replicas")
         }
@@ -368,7 +369,7 @@ extension Topology {
             cluster: cluster, clusterID: clusterID, epoch: epoch, replicas: replicas,
             members: changed, owners: owners, rebalance: rebalance, settings: settings)
         guard let topology else {
-            preconditionFailure("addresses made epoch \(epoch) inconsistent")
+            invariantFailure("addresses made epoch \(epoch) inconsistent")
         }
         return topology
     }

@@ -119,7 +119,7 @@ package struct TopologyDraft {
             members: members, owners: Self.table(owners, members), rebalance: state,
             settings: settings)
         guard let topology else {
-            preconditionFailure("the topology drafted for epoch \(epoch) is inconsistent")
+            invariantFailure(rule: "P1", "the topology drafted for epoch \(epoch) is inconsistent")
         }
         return topology
     }
@@ -186,7 +186,7 @@ package struct TopologyDraft {
             lengths.append(UInt16(indexes.count - start))
         }
         guard let table = OwnerTable(indexes: indexes, lengths: lengths) else {
-            preconditionFailure("a draft has \(lists.count) owner lists")
+            invariantFailure("a draft has \(lists.count) owner lists")
         }
         return table
     }

@@ -49,6 +49,9 @@ package struct HedgeBudget: Hashable, Sendable {
     package mutating func tryAcquire() -> Bool {
         guard tokens >= Self.readsPerHedge else { return false }
         tokens -= Self.readsPerHedge
+        invariant(
+            (0..<Self.burst * Self.readsPerHedge).contains(tokens), rule: "R3",
+            "\(tokens) tokens are left after a hedge")
         return true
     }
 }

@@ -9,6 +9,24 @@ package struct QuorumRule: Hashable, Sendable {
     /// The fewest owners that intersect the quorums from before a removal (rule M5); 0 if a
     /// majority does.
     let minSize: Int
+
+    /// Checks that `count` of a partition's `owners` intersect every other quorum. It does not use
+    /// `required(of:under:)`, so that it finds a mistake there too.
+    func assertQuorum(
+        _ count: Int, of owners: Int, rule: StaticString, _ what: StaticString,
+        file: StaticString = #fileID, line: UInt = #line
+    ) {
+        invariant(
+            count * 2 > owners, rule: rule, "only \(count) of \(owners) owners \(what)", file: file,
+            line: line)
+        invariant(
+            !isJoint || (count - 1) * 2 > owners - 1, rule: "M2",
+            "only \(count) of \(owners) owners \(what) in a joint phase", file: file, line: line)
+        invariant(
+            count >= minSize, rule: "M5",
+            "only \(count) owners \(what), and \(minSize) must after a removal", file: file,
+            line: line)
+    }
 }
 
 extension GrepvineConsistency {

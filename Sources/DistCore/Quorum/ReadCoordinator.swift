@@ -226,6 +226,10 @@ package struct ReadCoordinator: Sendable {
     }
 
     mutating func finish(_ outcome: Outcome) -> Step {
+        invariant(phase != .finished, "a read gets a second outcome")
+        invariant(
+            mayBeStale || needed * 2 > owners.count, rule: "R4",
+            "a read of \(needed) of \(owners.count) owners is not marked as possibly stale")
         phase = .finished
         return .finish(outcome)
     }
@@ -348,6 +352,9 @@ package struct ReadCoordinator: Sendable {
     /// Resolves a read that has enough replies: picks the newest version, fetches its value if
     /// necessary, repairs stale replicas and returns the result.
     private mutating func resolve() -> Step {
+        assertLevel(
+            isMetBy: voters.count { $0.reply?.isRecovering == false }, rule: "R5",
+            "have replied in sync")
         let highestVersion = highestVersion
         if highestVersion.clock <= stablePoint { return finish(.absent) }
         guard let best = newestComplete, best.version >= highestVersion else {
@@ -401,8 +408,29 @@ package struct ReadCoordinator: Sendable {
         return .readRepair(reply, to: indexes.map { owners[$0] })
     }
 
+    private func assertLevel(
+        isMetBy count: Int, rule label: StaticString, _ what: StaticString, line: UInt = #line
+    ) {
+        guard level != .one else {
+            return invariant(count > 0, rule: label, "no owners \(what)", line: line)
+        }
+        let rule = voterCount < owners.count ? .majority : rule
+        rule.assertQuorum(count, of: voterCount, rule: label, what, line: line)
+    }
+
     private func outcome(_ reply: ReplicaReadReply) -> Outcome {
-        switch reply.state {
+        invariant(
+            phase != .collecting
+                || !replicas.contains { $0.reply?.version ?? .zero > reply.version }, rule: "R1",
+            "a read returns \(reply.version), although an owner has \(highestVersion)")
+        if level != .one, reply.isStoredRecord {
+            let holders = voters.count {
+                $0.repairState == .done
+                    || $0.reply?.isRecovering == false && $0.reply?.version == reply.version
+            }
+            assertLevel(isMetBy: holders, rule: "R2", "hold the version that a read returns")
+        }
+        return switch reply.state {
         case .absent: .absent
         case .tombstone: .tombstone(reply.version)
         case .expired: .expired(reply.version)

@@ -310,7 +310,10 @@ extension WriteCoordinator {
 
     private mutating func nextStep() -> Step {
         guard !isFinished else { return .wait }
-        if countedAcks() >= needed { return finish(.written(version, acks: acks)) }
+        if countedAcks() >= needed {
+            assertLevelIsMet()
+            return finish(.written(version, acks: acks))
+        }
         if deferredLocalIndex != nil, countedAcks(1) >= min(needed, majority) {
             deferredLocalIndex = nil
             return .storeLocally
@@ -371,13 +374,51 @@ extension WriteCoordinator {
     }
 
     private mutating func finish(_ outcome: Outcome) -> Step {
+        invariant(!isFinished, rule: "W4", "the write of \(version) gets a second outcome")
         isFinished = true
         switch outcome {
         case .written: break
-        case .conflict: isAbandoned = true
-        case .failed(let quorumFailure): isAbandoned = quorumFailure.isDefinite
+        case .conflict(_, let isDefinite):
+            invariant(
+                !isDefinite || possibleHolders < quorum.size, rule: "W2",
+                "\(version) counts as lost after the replies \(replies)")
+            isAbandoned = true
+        case .failed(let quorumFailure):
+            invariant(
+                !quorumFailure.isDefinite || possibleHolders == 0 && holders.isEmpty, rule: "W4",
+                "\(version) counts as not applied after the replies \(replies)")
+            isAbandoned = quorumFailure.isDefinite
         }
         return .finish(outcome)
+    }
+
+    /// The number of owners that have accepted the write, or were sent it and have not replied.
+    private var possibleHolders: Int {
+        replies.indices.count {
+            $0 != deferredLocalIndex
+                && (replies[$0] == nil || replies[$0] == .accepted || replies[$0] == .lost)
+        }
+    }
+
+    /// Counts the replies to a write that is about to succeed, independently of `countedAcks`.
+    private func assertLevelIsMet() {
+        var (accepted, stored, passed, inZone) = (0, 0, 0, 0)
+        for (owner, reply) in zip(owners, replies) {
+            guard let reply else { continue }
+            if reply == .accepted { accepted += 1 }
+            if reply.isAck { stored += 1 }
+            if reply.blockingVersion != nil { passed += 1 }
+            if reply.isAck, local?.owners.contains(owner) == true { inZone += 1 }
+        }
+        if kind == .committed {
+            (accepted, stored, passed) = (accepted + passed, stored + passed, 0)
+        }
+        invariant(stored > 0, rule: "W1", "no owner has stored \(version)")
+        guard level != .one, inZone * 2 <= local?.owners.count ?? 0 else { return }
+        rule.assertQuorum(accepted, of: owners.count, rule: "W1", "have accepted a write")
+        invariant(
+            level != .all || accepted + passed == owners.count, rule: "W1",
+            "\(version) is written at ALL after the replies \(replies)")
     }
 
     /// The most significant reason that the consistency level was not reached.

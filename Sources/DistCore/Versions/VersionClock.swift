@@ -23,7 +23,10 @@ package struct VersionClock: Sendable {
 
     /// Returns a version above all that this clock has generated or observed.
     package mutating func next(at wall: GrepvineTime) -> GrepvineVersion {
+        let previous = last
         last = max(HybridTimestamp(wall), HybridTimestamp(rawValue: last.rawValue + 1))
+        invariant(last > previous, rule: "V1", "the timestamp \(last) follows \(previous)")
+        invariant(origin & 1 == 0, rule: "V2", "the origin \(origin) is that of ballots")
         return GrepvineVersion(clock: last, origin: origin)
     }
 

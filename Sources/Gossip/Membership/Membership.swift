@@ -446,7 +446,10 @@ package struct Membership: Sendable {
     }
 
     private mutating func remove(_ id: NodeID) {
-        guard let index = table.index(of: id) else { return }
+        guard let index = table.index(of: id) else { invariantFailure("\(id) is not a member") }
+        invariant(
+            id != self.id && !pinned.contains(id) && !table.peers[index].liveness.isLive,
+            rule: "S3", "member \(id) is forgotten, although it is live or in the topology")
         table.remove(at: index)
         dissemination.remove(id)
         deduplicators[id] = nil
@@ -639,9 +642,11 @@ package struct Membership: Sendable {
         into effects: inout [GossipEffect]
     ) {
         guard target == id else { return }
+        let first = effects.count
         send(
             .ack(nonce: nonce, digest: table.digest, healthy: isHealthy), to: origin.address,
             about: origin.id, limit: limit(for: origin), into: &effects)
+        assertNoAmplification(effects[first...], of: origin)
         if isVerified(origin) { compare(digest, with: origin, now: now, into: &effects) }
     }
 
@@ -741,9 +746,13 @@ package struct Membership: Sendable {
     mutating func merge(
         _ update: MembershipUpdate, at index: Int, now: Instant, into effects: inout [GossipEffect]
     ) {
-        let old = table.peers[index].liveness
+        invariant(update.id != id, rule: "S1", "a node merges a peer's update about itself")
+        let (old, known) = (table.peers[index].liveness, table.peers[index].state)
         var merge = MemberChange()
         table.update(index) { merge = $0.merge(update) }
+        invariant(
+            table.peers[index].state >= max(known, update.state), rule: "S2",
+            "\(known) and \(update.state) have merged to \(table.peers[index].state)")
         let isConfirmed = updateSuspicion(update, at: index, isNew: merge.stateChanged, now: now)
         guard !merge.isEmpty || isConfirmed else { return }
         if merge.isNewProcess { probing.cancel(update.id) }
@@ -773,7 +782,9 @@ package struct Membership: Sendable {
         }
         let retry = RetrySchedule(first: now, delay: configuration.minDeadProbeDelay)
         insert(MemberRecord(update, now: now, retry: retry))
-        guard let index = table.index(of: update.id) else { return }
+        guard let index = table.index(of: update.id) else {
+            invariantFailure(rule: "S2", "member \(update.id) was not remembered")
+        }
         _ = updateSuspicion(update, at: index, isNew: true, now: now)
         // Do not gossip a dead or departed member learned from a peer's member table: such a table
         // also lists members that died long ago, which the cluster already knows.
@@ -1079,6 +1090,9 @@ package struct Membership: Sendable {
         _ message: GossipMessage, to address: GrepvineAddress, about receiver: NodeID, limit: Int,
         atLeast minimum: Int = 0, into effects: inout [GossipEffect]
     ) {
+        if case .ack(_, _, healthy: true) = message {
+            invariant(isHealthy, rule: "S4", "an unhealthy node acknowledges a probe as healthy")
+        }
         var body = ByteWriter(capacity: configuration.maxPacketSize)
         writeHeader(message, &body)
         let capacity = limit - envelope.overhead - body.bytes.count - 2
@@ -1096,6 +1110,9 @@ package struct Membership: Sendable {
             guard !userBroadcasts.isFull else { return .full }
             return userBroadcasts.add { broadcast.encode(into: &$0) } ? .taken : .skipped
         }
+        invariant(
+            updates.bytes.count + userBroadcasts.bytes.count <= max(0, capacity), rule: "S5",
+            "the updates and broadcasts of a packet exceed their \(capacity) bytes")
         if updates.isEmpty, userBroadcasts.isEmpty, minimum == 0,
             let heartbeat = heartbeat(message, to: receiver)
         {
@@ -1168,6 +1185,15 @@ package struct Membership: Sendable {
     func limit(for origin: PacketOrigin) -> Int {
         isVerified(origin)
             ? configuration.maxPacketSize : min(origin.size, configuration.maxPacketSize)
+    }
+
+    private func assertNoAmplification(_ replies: ArraySlice<GossipEffect>, of origin: PacketOrigin)
+    {
+        for case .send(let bytes, _) in replies {
+            invariant(
+                bytes.count <= origin.size || isVerified(origin), rule: "S6",
+                "\(origin.size) bytes from an unverified address get a reply of \(bytes.count)")
+        }
     }
 }
 
@@ -1298,8 +1324,10 @@ extension Membership {
         writeHeader(.table(nonce: nonce, next: updates.isEmpty ? nil : next), &body)
         updates.write(into: &body)
         body.write(UInt8(0))
+        let reply = effects.count
         sendBody(
             body, .table(nonce: 0, next: nil), to: origin.address, limit: limit, into: &effects)
+        assertNoAmplification(effects[reply...], of: origin)
     }
 
     /// Returns whether a member is included when member tables are synced. Dead and departed

@@ -45,6 +45,9 @@ package struct ClientWrite {
         _ write: PendingWrite, to newer: GrepvineVersion, _ context: NodeContext
     ) {
         context.metrics.timestampRetries += 1
+        invariant(
+            version == nil && context.clock.latest >= newer.clock, rule: "W2",
+            "the next attempt of a write may lose to \(newer) again")
         let record = write.record.withUnsafeBytes { RecordView(start: $0.baseAddress!).record }
         let mutation = Mutation(
             record.kind == .tombstone ? .delete : .set(record.value, record.contentType),
@@ -92,6 +95,10 @@ package struct ClientWrite {
             failure = context.failure(for: quorumFailure)
             if mayHaveStored { failure = failure.indefinite }
         }
+        invariant(
+            !failure.isDefinite || version != nil || write.holders.isEmpty && !mayHaveStored,
+            rule: "W4", "\(write.version) may be stored, but its client is told: \(failure.message)"
+        )
         return .failure(failure)
     }
 

@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import GrepvineTransport
 
 /// A queue of in-flight fast-path requests in start order, with consecutive IDs. Their keys or
@@ -81,6 +82,7 @@ package struct FastPathRequestQueue<Work>: ~Copyable {
     }
 
     mutating func finish(at index: Int) {
+        invariant(!elements[index].isFinished, "a request finishes twice")
         elements[index].isFinished = true
         guard index == head else { return }
         while head < elements.count, elements[head].isFinished {

@@ -93,4 +93,13 @@ struct PendingFastRead {
         replied.nonzeroBitCount >= requiredReplies
             && (isLocalOwner || queriedForValue & replied != 0)
     }
+
+    /// Checks that the read may return, once the local replica agrees if this node is an owner.
+    @inline(__always)
+    func assertQuorum(of owners: @autoclosure () -> Int) {
+        let count = replied.nonzeroBitCount + (isLocalOwner ? 1 : 0)
+        costlyInvariant(
+            level == .one || count * 2 > owners(), rule: "R2",
+            "only \(count) of \(owners()) owners hold the version that a read returns")
+    }
 }

@@ -72,6 +72,15 @@ package struct PendingFastWrite {
         return !hasReplied && holders.nonzeroBitCount == requiredAcks - (isLocalOwner ? 1 : 0)
     }
 
+    /// Checks that the write may be acknowledged, once this node has stored it if it is an owner.
+    @inline(__always)
+    func assertQuorum() {
+        let count = (holders | localBit).nonzeroBitCount
+        invariant(
+            count * 2 > owners, rule: "W1", "only \(count) of \(owners) owners have \(version)")
+        invariant(!hasReplied, rule: "W4", "\(version) gets a second outcome")
+    }
+
     /// Records that the client has its reply and that this node, if it is an owner, has stored the
     /// record.
     mutating func markReplied() {

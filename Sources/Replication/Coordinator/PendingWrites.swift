@@ -115,13 +115,17 @@ package struct PendingWrites {
     mutating func insert(_ write: PendingWrite, _ id: UInt64) {
         bytes += write.record.count
         awaitedBytes += write.awaitedBytes
-        table[id] = write
+        let replaced = table.updateValue(write, forKey: id) != nil
+        invariant(!replaced, "two writes have the ID \(id)")
     }
 
     mutating func remove(_ id: UInt64) -> PendingWrite? {
         guard let write = table.removeValue(forKey: id) else { return nil }
         bytes -= write.record.count
         awaitedBytes -= write.awaitedBytes
+        invariant(
+            awaitedBytes >= 0 && awaitedBytes <= bytes && (bytes == 0 || !table.isEmpty),
+            rule: "W6", "\(table.count) writes hold \(bytes) bytes, and await \(awaitedBytes)")
         return write
     }
 

@@ -77,6 +77,9 @@ package struct ReadPath: ~Copyable {
         }
         let id = context.nextID()
         let requests = read.coordinator.start()
+        invariant(
+            requests.count(where: \.wantsValue) == 1, rule: "R1",
+            "a read starts with the requests \(requests)")
         if !owners.contains(context.id) {
             let isUsable = projection?.size ?? .max <= ProjectedReadMessage.maxCommandSize
             (read.bytes, read.projection) = (valueSizeEstimate, isUsable ? projection : nil)
@@ -271,26 +274,34 @@ package struct ReadPath: ~Copyable {
         case .send(let requests): sendRequests(requests, for: id, context, replica)
         // A projection cannot repair a replica, so the read starts again without it.
         case .readRepair(let reply, _) where reply.record?.isProjected == true:
-            guard let read = generalPath.removeValue(forKey: id) else { return }
-            bytesHeld -= read.bytes
-            restart(read, context, replica)
+            restart(remove(id), context, replica)
         case .readRepair(let reply, let owners):
             repairBeforeReply(reply, to: owners, for: id, context)
         case .reconcile:
-            guard let read = generalPath[id] else { return }
+            guard let read = generalPath[id] else { invariantFailure("read \(id) is unknown") }
             context.markDirty(read.partition)
             // A plain read waits for its retry timer. A round's promise would block the copy.
             if !read.waitsForPromises, let step = generalPath[id]?.coordinator.abortOnConflict() {
                 proceed(id, step, context, replica)
             }
         case .finish(let outcome):
-            guard let read = generalPath.removeValue(forKey: id) else { return }
-            bytesHeld -= read.bytes
+            let read = remove(id)
             // A read under a ballot needs no background repair, because its command is about to
             // rewrite the key.
             if read.ballot == nil { repair(read, context) }
             finish(read, with: outcome, context, replica)
         }
+    }
+
+    private mutating func remove(_ id: UInt64) -> PendingRead {
+        guard let read = generalPath.removeValue(forKey: id) else {
+            invariantFailure("read \(id) is unknown")
+        }
+        bytesHeld -= read.bytes
+        invariant(
+            generalPath.isEmpty ? bytesHeld == 0 : bytesHeld >= 0, rule: "W6",
+            "\(generalPath.count) reads hold \(bytesHeld) bytes")
+        return read
     }
 
     /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
@@ -541,7 +552,7 @@ extension ReadPath {
         fastPath.finish(at: index)
         guard let request = read.quorumRead.flatMap({ quorumReads.take($0) }),
             let version = read.version
-        else { preconditionFailure("a complete quorum read lacks its request or version") }
+        else { invariantFailure("a complete quorum read lacks its request or version") }
         if let (localVersion, queue) = request.localCopy {
             guard localVersion == version else {
                 return readOnGeneralPath(request, context, replica)
@@ -1005,6 +1016,7 @@ extension ReadPath {
         _ replica: LocalReplica
     ) {
         let read = fastPath[index]
+        read.assertQuorum(of: context.routes.ownerCount(of: read.hash.partition))
         let buffered = read.value.flatMap { self.bufferedValues.take($0) }
         fastPath[index].value = nil
         guard read.quorumRead == nil else {

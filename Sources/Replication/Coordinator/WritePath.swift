@@ -86,7 +86,14 @@ package struct WritePath: ~Copyable {
         if case .failed(let failure) = outcome { write.span?.end(failure.code) }
         write.span?.end()
         switch write.purpose {
-        case .client(let client): client.finish(write, with: outcome, context)
+        case .client(let client):
+            if case .written = outcome {
+                costlyInvariant(
+                    write.coordinator.owners == context.topology?.owners(of: write.partition),
+                    rule: "W3",
+                    "\(write.coordinator.owners) acknowledge a write in epoch \(context.epoch)")
+            }
+            client.finish(write, with: outcome, context)
         case .readRepair, .atomic, .chunk, .transaction, .transactionRecovery:
             context.emit(.writeFinished(write.purpose, write.partition, outcome))
         case .cleanup: break
@@ -105,6 +112,10 @@ package struct WritePath: ~Copyable {
         {
             return finish(write, with: .failed(quorumFailure), context)
         }
+        costlyInvariant(
+            write.coordinator.isWeak || owners.count(where: context.isReachable) * 2 > owners.count,
+            rule: "W5", "a write at \(level) starts, although no majority of \(owners) is reachable"
+        )
         context.reportReads(beforeWriting: write.record.count)
         guard generalPath.hasCapacity(for: write.record.count, context.limits) else {
             context.metrics.overloaded += 1
@@ -230,12 +241,14 @@ package struct WritePath: ~Copyable {
         switch step {
         case .wait: break
         case .storeLocally:
-            guard let write = generalPath[id] else { break }
+            guard let write = generalPath[id] else { invariantFailure("write \(id) is unknown") }
             let reply = replica.mergeOwn(write, context)
             handleWriteReply(reply, of: id, from: context.id, context, replica)
             return
         case .finish(let outcome):
-            guard let write = generalPath[id], !write.hasReplied else { break }
+            guard let write = generalPath[id] else { invariantFailure("write \(id) is unknown") }
+            invariant(
+                !write.hasReplied, rule: "W4", "\(write.coordinator.version) gets a second outcome")
             _ = generalPath.update(id) { $0.hasReplied = true }
             finish(write, with: outcome, context)
         }
@@ -443,7 +456,7 @@ extension WritePath {
     private mutating func restart(
         _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard var write = generalPath.remove(id) else { return }
+        guard var write = generalPath.remove(id) else { invariantFailure("write \(id) is unknown") }
         let owners = context.topology?.owners(of: write.partition) ?? []
         let local = context.localQuorum(of: write.partition, at: write.coordinator.level)
         write.coordinator.reroute(
@@ -518,6 +531,7 @@ extension WritePath {
     }
 
     private mutating func collectHints(of index: Int, _ context: NodeContext) {
+        invariant(fastPath[index].hasReplied, rule: "H1", "a write without a quorum leaves hints")
         let record = RecordView(start: fastPath.start(of: index))
         for rotation in 0..<fastPath[index].owners {
             let owner = context.routes.owner(rotation, of: record.partition)
@@ -771,6 +785,9 @@ extension WritePath {
             let skipped = skippedOwners(
                 of: hash.partition, others: others, isAccept: accept != nil, context)
         else { return false }
+        invariant(
+            (owners - skipped.nonzeroBitCount) * 2 > owners, rule: "W5",
+            "a write skips \(skipped.nonzeroBitCount) of \(owners) owners")
         var source = source
         if source.version == .zero { source.version = context.clock.next(at: context.now.wall) }
         if ttl != nil {
@@ -896,7 +913,7 @@ extension WritePath {
     private mutating func finish(
         _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let index = fastPath.index(of: id) else { return }
+        guard let index = fastPath.index(of: id) else { return }  // It has fallen back meanwhile.
         let write = fastPath[index]
         if write.isLocalOwner {
             let record = RecordView(start: fastPath.start(of: index))
@@ -907,6 +924,10 @@ extension WritePath {
                 return
             }
         }
+        write.assertQuorum()
+        costlyInvariant(
+            write.owners == context.routes.ownerCount(of: write.hash.partition), rule: "M1",
+            "a write has outlasted its \(write.owners) owners on the fast path")
         if write.usesFastReply {
             context.metrics.writes += 1
             context.replies.add(fastPath: .ok, to: write.request, wrote: write.version)

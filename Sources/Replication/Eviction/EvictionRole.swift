@@ -52,6 +52,9 @@ struct EvictionRole {
         }
         if context.topology?.plan == nil, !overflowing.isEmpty { overflowing = PartitionSet() }
         configure(&store, context)
+        invariant(
+            !isDeferring || isCatchingUp && deciding?.isEmpty == true, rule: "E2",
+            "a node that defers to the other owners decides evictions, or has caught up")
     }
 
     /// Returns the admission of an ordinary write during a catch-up. Stale records must not make

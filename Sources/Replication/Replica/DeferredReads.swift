@@ -118,6 +118,7 @@ extension LocalReplica {
             _ = context.send(ReadReplyMessage(nil), request, to: sender)
             return
         }
+        context.assertCurrent(epoch: epoch, for: partition)
         if let prepare, !handlePrepare(prepare, on: key, partition, context) {
             _ = context.send(PrepareRejectedMessage(), request, to: sender)
             return

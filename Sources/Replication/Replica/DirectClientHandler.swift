@@ -102,6 +102,7 @@ package struct DirectClientHandler {
                     : fits ? replica.mergeRemote(record, hash, context) : .refused(.tooLarge)
             recordMetrics(reply, context)
             if case .accepted = reply {
+                context.assertCurrent(epoch: epoch, for: hash.partition)
                 outbox.add(
                     context.header(of: .writeBatchReply, timestamp: timestamp), .writeBatchReply, id
                 )
@@ -141,6 +142,7 @@ package struct DirectClientHandler {
                     id, key, hash, wantsValue: wantingValues, timestamp: timestamp, to: outbox,
                     context) : nil
             if let state {
+                context.assertCurrent(epoch: epoch, for: hash.partition)
                 if wantingValues { recordMetrics(state, key, hash, context, replica) }
             } else {
                 read(key, id, epoch: epoch, wantsValue: wantingValues, &output, context, replica)
@@ -172,6 +174,7 @@ package struct DirectClientHandler {
             context.admitsClient(epoch: epoch, for: partition)
             ? replica.replicaRead(key, wantsValue: wantsValue, context)
             : (ReadReplyMessage(nil).encoded(), nil)
+        if reply != nil { context.assertCurrent(epoch: epoch, for: partition) }
         if wantsValue, let reply {
             let hash = replica.store.hash(of: key, partition: partition)
             recordMetrics(reply.state, key, hash, context, replica)

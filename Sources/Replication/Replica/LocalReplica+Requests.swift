@@ -22,6 +22,7 @@ extension LocalReplica {
                 ? context.admitsClient(epoch: epoch, for: record.partition)
                 : context.admits(epoch: epoch, for: record.partition)
         else { return .notOwner(epoch: context.epoch) }
+        context.assertCurrent(epoch: epoch, for: record.partition)
         if isFromClient { context.sampleDirectWrite(of: record.key, in: record.partition) }
         guard record.valueLength <= maxValueSize else { return .refused(.tooLarge) }
         guard context.clock.observe(record.version.clock, at: context.now.wall) else {
@@ -76,6 +77,7 @@ extension LocalReplica {
         _ context: NodeContext
     ) -> ReplicaReadReply {
         var reply = storedState(key, record, partition, context)
+        assertValid(reply, for: key, in: partition)
         if promises.hasProvisionalKeys,
             promises.isProvisional(reply.version, of: store.hash(of: key, partition: partition))
         {
@@ -88,7 +90,9 @@ extension LocalReplica {
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
         _ context: NodeContext
     ) -> ReplicaReadReply {
-        let isRecovering = !partitions.countsForQuorum(partition)
+        let isRecovering =
+            !partitions.countsForQuorum(partition)
+            && !context.configuration.plantedBugs.contains(.recoveringVotes)
         // Report the key as evicted only if the eviction is at least as recent as its tombstone or,
         // without one, as the last tombstone purge (`stable`). Otherwise the owners may since have
         // deleted a newer value and purged its tombstone.
@@ -176,6 +180,7 @@ extension LocalReplica {
         }
         let record = wantsValue ? load(key, hash, context) : store.access(key, hash)
         guard let reply = fastReadReply(key, record, hash.partition, context) else { return nil }
+        assertMayVote(on: hash.partition)
         if wantsValue, reply.state == .value, let record {
             guard record.valueLength <= ReadPath.maxFastPathValueSize else { return nil }
             outbox.add(

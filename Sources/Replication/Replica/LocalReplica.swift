@@ -46,6 +46,19 @@ extension LocalReplica {
         _ record: RecordView, _ hash: KeyHash, expected: GrepvineVersion?, ballot: GrepvineVersion?,
         admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: NodeContext
     ) -> WriteCoordinator.Reply {
+        func merge() -> WriteCoordinator.Reply {
+            apply(
+                record, hash, expected: expected, ballot: ballot, admission: admission,
+                isWeak: isWeak, context)
+        }
+        return _slowPath(Invariants.checksAll)
+            ? checkingMerge(of: record, hash, context, merge) : merge()
+    }
+
+    private func apply(
+        _ record: RecordView, _ hash: KeyHash, expected: GrepvineVersion?, ballot: GrepvineVersion?,
+        admission: WriteAdmission, isWeak: Bool, _ context: NodeContext
+    ) -> WriteCoordinator.Reply {
         guard context.isOwner(of: hash.partition) else { return .notOwner(epoch: context.epoch) }
         if horizons.rejects(record.clock, in: hash.partition), !mayPassHorizon(record, hash),
             !context.configuration.plantedBugs.contains(.replayAfterPurge)
@@ -125,6 +138,13 @@ extension LocalReplica {
         switch store.merge(record, hash: hash, isCopy: true, admission: admission) {
         case .accepted:
             merged.accepted += 1
+            invariant(
+                record.clock > horizons[hash.partition].stable
+                    || sender.stable >= horizons[hash.partition].stable, rule: "T2",
+                "\(record.version) was copied from an owner that has missed a purge")
+            invariant(
+                record.clock <= context.clock.latest, rule: "V3",
+                "\(record.version) was copied, although the clock has not accepted its timestamp")
             if !promises.isEmpty { endPromises(by: record, hash) }
         case .overloaded:
             (merged.isComplete, merged.isFull) = (false, true)
@@ -248,7 +268,19 @@ extension LocalReplica {
     /// Purges the tombstones with timestamps up to `limit` and returns their number; nil if this
     /// replica did not take part in the tombstone GC round in which the owners agreed on `limit`.
     func purge(_ partition: Partition, upTo limit: HybridTimestamp) -> Int? {
-        horizons.markStable(partition, upTo: limit) ? store.purge(partition, behind: limit) : nil
+        horizons.markStable(partition, upTo: limit)
+            ? removeTombstones(of: partition, upTo: limit) : nil
+    }
+
+    private func removeTombstones(of partition: Partition, upTo limit: HybridTimestamp) -> Int {
+        let horizon = horizons[partition]
+        invariant(
+            limit <= horizon.stable, rule: "T1",
+            "tombstones are purged up to \(limit), but the owners agree up to \(horizon.stable)")
+        invariant(
+            horizon.stable <= horizon.limit, rule: "T2",
+            "writes below the stable point of \(partition) are accepted")
+        return store.purge(partition, behind: limit)
     }
 
     /// Sets a partition's purge horizon as if it were read from a checkpoint. No record changes.
@@ -540,7 +572,7 @@ extension LocalReplica {
 // Planted bugs, which break the invariants so that the simulator can show that it finds them.
 extension LocalReplica {
     func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridTimestamp) {
-        _ = store.purge(partition, behind: limit)
+        _ = removeTombstones(of: partition, upTo: limit)
     }
 
     func removeWithoutTombstone(_ record: Record, _ hash: KeyHash) {
@@ -598,9 +630,11 @@ extension LocalReplica {
     func merge(_ write: PendingWrite, _ context: NodeContext)
         -> WriteCoordinator.Reply
     {
-        merge(
+        let reply = merge(
             write.record, expected: write.expected, ballot: write.ballot,
             admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, context)
+        if reply == .accepted { assertSameValue(as: write) }
+        return reply
     }
 
     /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.

@@ -29,6 +29,7 @@ package struct PeerBatchHandler {
                 context.admits(epoch: epoch, for: hash.partition)
                 ? replica.mergeRemote(record, hash, context) : .notOwner(epoch: context.epoch)
             if case .accepted = reply {
+                context.assertCurrent(epoch: epoch, for: hash.partition)
                 outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
             } else {
                 _ = context.send(WriteReplyMessage(reply), id, to: peer)
@@ -71,6 +72,7 @@ package struct PeerBatchHandler {
                 _ = context.send(ReadReplyMessage(nil), id, to: peer)
                 continue
             }
+            context.assertCurrent(epoch: epoch, for: hash.partition)
             let state = replica.appendBatchedReply(
                 id, key, hash, wantsValue: wantingValues, isForPeer: true,
                 timestamp: context.clock.latest, to: outbox, context)
@@ -115,6 +117,8 @@ package struct PeerBatchHandler {
                 _ = context.send(ReadReplyMessage(nil), id, to: peer)
                 continue
             }
+            context.assertCurrent(epoch: epoch, for: hash.partition)
+            replica.assertMayVote(on: hash.partition)
             withUnsafeBytes(of: (version.clock.rawValue.littleEndian, version.origin.littleEndian))
             { _ = outbox.add(context.header(of: .versionBatchReply), .versionBatchReply, id, $0) }
         }
@@ -194,6 +198,7 @@ package struct PeerBatchHandler {
             ? replica.accept(record, hash, suffix.admission, replies: suffix.replies, context)
             : .notOwner(epoch: context.epoch)
         if case .accepted = reply {
+            context.assertCurrent(epoch: sender.epoch, for: hash.partition)
             sender.outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
         } else {
             _ = context.send(WriteReplyMessage(reply), id, to: sender.id)

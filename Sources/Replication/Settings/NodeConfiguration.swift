@@ -145,6 +145,8 @@ public struct NodeConfiguration: Sendable {
         case replayAfterPurge
         /// An owner that has evicted a key does not say so when it replies to a read (violates E1).
         case forgottenEvictions
+        /// A recovering owner's replies to reads count towards quorums (violates R5).
+        case recoveringVotes
         /// A node does not tell the other owners which keys clients have read (violates E2).
         case unreportedReads
         /// An owner runs a search although it lacks a version that the client has seen (violates

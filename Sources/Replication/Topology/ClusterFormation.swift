@@ -145,6 +145,9 @@ package struct ClusterFormation {
     }
 
     private mutating func form(_ members: [Member], _ context: NodeContext) -> Topology {
+        invariant(
+            context.topology == nil && members.first?.id == context.id, rule: "P5",
+            "a node forms a cluster, although it has one or is not the first founder")
         let clusterID = NodeID(high: generator.next(), low: generator.next())
         // The highest replication factor wins, so that no node gets fewer copies than it asked for.
         let peers = context.peers
@@ -268,6 +271,12 @@ extension ClusterFormation {
     package mutating func adopt(
         _ new: Topology, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        if let old = context.topology {
+            invariant(new.epoch > old.epoch, rule: "P3", "epoch \(new.epoch) follows \(old.epoch)")
+            invariant(
+                new.clusterID.high == old.clusterID.high, rule: "P5",
+                "a member of \(old.clusterID) takes its data to \(new.clusterID)")
+        }
         let isFirst = context.topology == nil
         context.topology = new
         // A cluster that shrinks to one member changes this later; see `Node.tickRebalancing`.

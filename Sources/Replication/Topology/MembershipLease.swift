@@ -66,6 +66,9 @@ package struct MembershipLease {
     package mutating func update(_ context: NodeContext) {
         guard context.topology != nil, isHeld == mayHaveBeenRemoved(context) else { return }
         isHeld.toggle()
+        invariant(
+            isHeld || Self.length(context) != nil, rule: "M7",
+            "a member that needs no lease has lost it")
         context.log(isHeld ? .info : .warning, isHeld ? "membership-renewed" : "membership-expired")
         context.emit(.leaseChanged)
     }
@@ -143,6 +146,17 @@ struct LeaseGrants {
         for member in removed { withheldUntil[member] = now + context.timeouts.operation * 2 }
         return removed.allSatisfy {
             $0 != context.id && (grantedAt[$0] ?? now) + length + Self.margin <= now
+        }
+    }
+
+    /// Checks a proposal that this voter accepts against the leases that it has granted.
+    func assertExpired(outside next: Topology, _ context: NodeContext) {
+        guard let length = MembershipLease.length(context) else { return }
+        for (member, time) in grantedAt where next.member(member) == nil {
+            invariant(
+                time + length <= context.now.instant
+                    || context.topology?.partitions(ownedBy: member).isEmpty != false, rule: "M7",
+                "a voter accepts the removal of \(member), which still holds its lease")
         }
     }
 }

@@ -51,7 +51,15 @@ package struct TopologyRegister {
     package mutating func grantLease(
         to member: NodeID, _ context: NodeContext
     ) -> MembershipLease.Grant? {
-        leases.grant(to: member, context)
+        let grant = leases.grant(to: member, context)
+        invariant(
+            grant == nil || context.votes != nil, rule: "M7",
+            "a node that is no voter grants a lease")
+        invariant(
+            grant == nil
+                || (context.votes?.accepted?.topology ?? context.topology)?.member(member) != nil,
+            rule: "M7", "a voter grants a lease to \(member), whose removal it has accepted")
+        return grant
     }
 
     /// Stops voting until the register has been read, because a previous boot went further than
@@ -107,7 +115,7 @@ package struct TopologyRegister {
     }
 
     private mutating func sendRequests(_ context: NodeContext) {
-        guard let current = round else { return }
+        guard let current = round else { invariantFailure("the register has no round") }
         round?.resendAt = context.now.instant + context.timeouts.retry
         // A member without votes is asked again, since it may have read the register by now.
         for member in context.topology?.council ?? [] where current.replies[member] ?? nil == nil {
@@ -134,6 +142,16 @@ package struct TopologyRegister {
             }
             votes?.merge(request.votes)
             if votes != context.votes {
+                invariant(
+                    context.votes != nil, rule: "M4", "a node votes before it has read the register"
+                )
+                invariant(
+                    request.votes.promised >= context.votes?.promised ?? .zero
+                        && votes?.promised == request.votes.promised, rule: "P3",
+                    "a voter follows the ballot \(request.votes.promised) after a higher one")
+                if request.awaitsLeases, let next = request.votes.accepted?.topology {
+                    leases.assertExpired(outside: next, context)
+                }
                 context.votes = votes
                 context.persist()
             }
@@ -159,6 +177,9 @@ package struct TopologyRegister {
             // If a majority has lost its votes, the members together know all that is left.
             guard voters.count > council.count - majority || current.replies.count == council.count
             else { return }
+            invariant(
+                voters.count * 2 >= council.count || current.replies.count == council.count,
+                rule: "M4", "only \(voters.count) of \(council.count) voters have answered a read")
             finishRead(highest, context)
         } else if highest.promised > current.request.votes.promised {
             backOff(context)
@@ -182,6 +203,11 @@ package struct TopologyRegister {
         _ current: Round, accepted: Topology?, _ context: NodeContext
     ) {
         round = nil
+        let promises = current.replies.values.compactMap { $0?.promised }
+        invariant(
+            promises.count * 2 > context.topology?.council.count ?? 0
+                && promises.allSatisfy { $0 <= current.request.votes.promised }, rule: "P3",
+            "the ballot \(current.request.votes.promised) advances after the promises \(promises)")
         if let proposal = current.request.votes.accepted {
             return context.emit(.topologyDecided(proposal.topology))
         }

@@ -102,8 +102,10 @@ package struct AccessControl {
     /// Stops counting a connection towards its account's limit.
     private mutating func release(_ session: UInt64) {
         guard let name = sessions.removeValue(forKey: session) else { return }
-        let count = connectionCounts[name, default: 1] - 1
-        connectionCounts[name] = count > 0 ? count : nil
+        guard let count = connectionCounts[name] else {
+            invariantFailure("\(name) has no connection")
+        }
+        connectionCounts[name] = count > 1 ? count - 1 : nil
     }
 }
 
@@ -260,6 +262,10 @@ extension AccessControl {
             caller = Caller(origin: caller.origin, session: caller.session)
             return false
         }
+        invariant(
+            entry.account.isEnabled && entry.account.expiry.map { context.now.wall < $0 } != false,
+            rule: "U2",
+            "a connection keeps the rights of the inactive account \(entry.account.name)")
         caller.assume(entry, by: caller.proof)
         return true
     }

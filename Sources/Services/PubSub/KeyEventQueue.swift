@@ -29,6 +29,9 @@ struct KeyEventQueue {
             let old = items.prefix { $0.at < time }
             keyBytes -= old.reduce(0) { $0 + $1.change.key.bytes.count }
             items.removeFirst(old.count)
+            invariant(
+                items.isEmpty ? keyBytes == 0 : keyBytes >= 0, rule: "W6",
+                "\(items.count) events hold \(keyBytes) bytes")
             if overflowedAt ?? time < time { overflowedAt = nil }
         }
     }

@@ -68,6 +68,11 @@ struct PublicationStreams {
         {
             return .messages
         }
+        invariant(
+            position.messages <= known.messages
+                || isMessage && position.messages - 1 == known.messages, rule: "I5",
+            "the gap between the messages \(known.messages) and \(position.messages) is not reported"
+        )
         return position.keyEventLosses > known.keyEventLosses ? .keyEvents : nil
     }
 

@@ -115,6 +115,9 @@ extension ClusterView {
         draft.settings = nextSettings
         draft.settings.accounts = try change.applied(
             to: topology.settings.accounts, version: draft.settings.version)
+        invariant(
+            change.author.map { topology.settings.accounts[$0.name] == $0.encoded } != false,
+            rule: "U3", "epoch \(topology.epoch) has another account for the author of a change")
         return draft.settings.accounts == topology.settings.accounts ? nil : draft.build()
     }
 }

@@ -12,11 +12,24 @@ extension ClusterView {
         case .join: return try admitting()
         case .leave(let names): return try draining(try members(named: names) { !isLeftBehind($0) })
         case .remove(let names, let force):
-            return try removing(try members(named: names, preferring: isLeftBehind), force: force)
+            let next = try removing(
+                try members(named: names, preferring: isLeftBehind), force: force)
+            costlyInvariant(
+                Partition.all.allSatisfy { allowsForStaleOwners(of: $0, in: next) }, rule: "M5",
+                "a quorum of epoch \(next.epoch) may lack a write from before the removal")
+            return next
         case .abort: return try aborting()
         case .set(let name, let value): return try setting(name, to: value)
         case .rule(let prefix, let rule): return try setting(rule, for: prefix)
         }
+    }
+
+    /// Whether as many remaining owners as before a removal may lack a write in the topology after it.
+    private func allowsForStaleOwners(of partition: Partition, in next: Topology) -> Bool {
+        let remaining = topology.establishedOwners(of: partition).count { next.member($0) != nil }
+        return next.maxStaleOwners(of: partition)
+            >= min(topology.maxStaleOwners(of: partition), remaining - 1)
+            || isDisposable && next.rebalance.resets[partition] == resetLimit
     }
 
     static func refusal(_ reason: String, _ code: GrepvineFailure.Code = .badRequest)

@@ -357,7 +357,7 @@ extension ClusterView {
             epoch: next.epoch, replicas: next.replicas, members: next.members, owners: next.owners,
             rebalance: next.rebalance, settings: next.settings)
         guard let fork else {
-            preconditionFailure("a new ID made epoch \(next.epoch) inconsistent")
+            invariantFailure("a new ID made epoch \(next.epoch) inconsistent")
         }
         return fork
     }

@@ -287,7 +287,18 @@ package struct Rebalancer {
         if stopping.count > 1 { changes.append(.leave([stopping[0]])) }
         for change in changes {
             do throws(GrepvineFailure) {
-                return try view.topology(after: change)
+                let next = try view.topology(after: change)
+                for member in view.topology.members
+                where next != nil && next?.member(member.id) == nil {
+                    invariant(
+                        view.downFor[member.id] != nil
+                            && settings.autoRemoveAfter.duration(isDisposable: view.isDisposable)
+                                != nil,
+                        rule: "P2",
+                        "\(member.name) is removed, although it is live or automatic removal is off"
+                    )
+                }
+                return next
             } catch {
                 nextAutomaticChange = now + .seconds(1)
                 if loggedRefusals.insert(error.code).inserted {

@@ -149,6 +149,14 @@ package struct HolderTable {
             replica.keyChanges.watch(hash)
         }
         check(key, context, replica)
+        costlyInvariant(
+            !holder.state.exists
+                || replica.store.find(key)?.version ?? .zero <= holder.state.version
+                || table[key]?.contains { $0.node == holder.node } != true, rule: "I2",
+            "\(holder.state.version) stays registered, although the owner has a newer version")
+        invariant(
+            holderCount >= table.count, rule: "I2",
+            "\(table.count) keys have only \(holderCount) registrations")
         while bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
             context.metrics.tracking.evictions += 1
             invalidate(oldest, cause: .zero, context, replica) { _ in true }

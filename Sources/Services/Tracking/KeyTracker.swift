@@ -465,6 +465,9 @@ extension KeyTracker {
             }
             if !table.isEmpty(partition) { allCurrentAt = min(allCurrentAt, currentAt[index]) }
         }
+        invariant(
+            allCurrentAt >= limit, rule: "I4",
+            "keys stay cached that are unconfirmed for \(now - allCurrentAt)")
         for session in broadcastClients where hasUnconfirmed { dropAll(of: session) }
     }
 

@@ -166,7 +166,12 @@ struct OwnerStreams {
                 answers[Int(owner)].flatMap { $0.0.contains(partition) ? $0.1 : nil }
             }
             let needed = topology.repliesNeeded(at: .quorum, for: partition)
-            return times.count >= needed ? times.sorted()[times.count - needed] : nil
+            guard times.count >= needed else { return nil }
+            let time = times.sorted()[times.count - needed]
+            costlyInvariant(
+                times.count { $0 >= time } * 2 > topology.ownerIndexes(of: partition).count,
+                rule: "I3", "no majority has confirmed the keys of \(partition)")
+            return time
         }
     }
 

@@ -393,16 +393,17 @@ package struct SimulationPlan: Sendable {
     ///
     /// - Parameter spares: The number of machines that join when the test starts the operator.
     package static func scripted(
-        nodes: Int, spares: Int = 0, hintMemory: Int? = nil, evictingMemory: Int? = nil
+        nodes: Int, spares: Int = 0, hintMemory: Int? = nil, evictingMemory: Int? = nil,
+        isPersistent: Bool = false
     ) -> SimulationPlan {
         var plan = SimulationPlan(basicSeed: 1)
         plan.nodes = nodes
         if spares > 0 { plan.topologyScript = TopologyScript(founders: nodes, joining: spares) }
-        plan.disks = Array(repeating: false, count: plan.machineCount)
+        plan.disks = Array(repeating: isPersistent, count: plan.machineCount)
         plan.skews = Array(repeating: .zero, count: plan.machineCount)
         plan.hasLargeClockSkew = false
         plan.isEncrypted = false
-        (plan.hasLedger, plan.isPersistent) = (false, false)
+        (plan.hasLedger, plan.isPersistent) = (false, isPersistent)
         plan.hintMemory = hintMemory
         plan.evictingMemory = evictingMemory
         plan.spillingMemory = nil

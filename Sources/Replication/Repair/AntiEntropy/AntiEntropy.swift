@@ -589,6 +589,9 @@ extension AntiEntropy {
         exchanges[id] = AntiEntropyExchange(
             partitions: partitions, limit: limit, decoder: RatelessIBLTDecoder(entries.map(\.name)),
             deadline: deadline, span: span)
+        invariant(
+            exchanges.count <= Self.maxExchanges, rule: "W6",
+            "\(exchanges.count) exchanges are running")
         snapshots[id] = ExchangeSnapshot(
             salt: salt, partitions: PartitionSet(partitions), entries: entries, deadline: deadline)
         let expected = peerStates[peer]?.expectedDifferences(in: partitions.count) ?? 0
@@ -611,6 +614,9 @@ extension AntiEntropy {
             digest.formSum(
                 with: replica.store.entries(of: partition, upTo: limit, salt: salt, into: &entries))
         }
+        costlyInvariant(
+            entries.allSatisfy { $0.clock <= limit }, rule: "A3",
+            "an exchange compares writes after \(limit), which may be in flight")
         entries.sort { $0.name < $1.name }
         return (entries, digest)
     }
@@ -720,7 +726,9 @@ extension AntiEntropy {
         after count: Int, theirs: Int, expected: Int, _ id: AntiEntropyExchangeID,
         _ context: NodeContext
     ) -> SketchReplyMessage {
-        guard let index = snapshots.index(forKey: id) else { return .unavailable }
+        guard let index = snapshots.index(forKey: id) else {
+            invariantFailure("\(id) has no snapshot")
+        }
         let entries = snapshots.values[index].entries
         switch ReconciliationEncoding.next(
             ours: entries.count, theirs: theirs, sent: count, expected: expected)
@@ -740,6 +748,12 @@ extension AntiEntropy {
     ) {
         let id = AntiEntropyExchangeID(peer: peer, number: request)
         guard var exchange = exchanges[id], var decoder = exchange.decoder else { return }
+        let keys = replica.store.liveKeys
+        defer {
+            invariant(
+                replica.store.liveKeys == keys, rule: "A2",
+                "a comparison has changed the keys, although no record was transferred")
+        }
         extendDeadlines(id, context)
         if message == .equal {
             recordMatch(exchange.partitions, upTo: exchange.limit, by: peer, context, replica)
@@ -915,7 +929,7 @@ extension AntiEntropy {
     private mutating func sendFetch(
         _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard var fetch = fetches[id] else { return }
+        guard var fetch = fetches[id] else { invariantFailure("\(id) has no fetch") }
         var message = AntiEntropyFetchMessage.next
         if fetch.startsNewBatch {
             message = .first(
@@ -991,7 +1005,7 @@ extension AntiEntropy {
         _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) -> [UInt8] {
         var records: [UInt8] = []
-        guard let salt = snapshots[id]?.salt else { return records }
+        guard let salt = snapshots[id]?.salt else { invariantFailure("\(id) has no snapshot") }
         let maxBytes = min(Self.pageBytes, max(4096, context.configuration.repair.bandwidth / 4))
         if replica.store.hasColdValues {
             // Prefetch the page's cold values, so that the disk reads run in parallel.

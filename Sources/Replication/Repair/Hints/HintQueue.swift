@@ -49,6 +49,12 @@ struct HintQueue {
     mutating func add(_ record: RecordView, missedAt: Instant) {
         oldest = min(oldest ?? missedAt, missedAt)
         let (hash, size) = (FastHash.hash(record.key.bytes, seed: seed), record.size)
+        defer {
+            costlyInvariant(
+                queuedOffset(of: record.key, hash).map { withRecord(at: $0) { $0.version } }
+                    ?? .zero >= record.version, rule: "H1",
+                "the hint of \(record.version) has given way to an older one")
+        }
         if let offset = queuedOffset(of: record.key, hash) {
             let queued = withRecord(at: offset) { (version: $0.version, size: $0.size) }
             guard queued.version < record.version else { return }
@@ -81,6 +87,7 @@ struct HintQueue {
     mutating func popFirst() -> Hint? {
         guard let oldest else { return nil }
         while true {
+            invariant(start < end, rule: "H1", "\(count) hints are missing from their queue")
             let offset = start
             let (size, isQueued) = withRecord(at: offset) { ($0.size, isLatest($0, at: offset)) }
             start += size

@@ -114,6 +114,7 @@ extension HintedHandoff {
     package mutating func storeHints(
         _ records: UnsafeRawBufferPointer, for owner: NodeID, _ context: NodeContext
     ) {
+        invariant(owner != context.id, rule: "H1", "a node stores a hint for itself")
         let (now, settings) = (context.now.instant, context.configuration.hints)
         for dropped in add(records, for: owner, missedAt: now, settings) {
             context.markDirty(dropped.partition, at: dropped.owner)

@@ -131,6 +131,9 @@ package struct PeerHints {
         queues[Int(partition.number)] = HintQueue(seed: seed)
         queuedCount -= queue.count
         queuedBytes -= queue.bytes
+        invariant(
+            queuedCount > 0 ? queuedBytes > 0 : queuedCount == 0 && queuedBytes == 0, rule: "H1",
+            "\(queuedCount) hints take \(queuedBytes) bytes")
         return queue.count
     }
 
@@ -170,13 +173,15 @@ package struct PeerHints {
     mutating func markInFlight(_ hint: Hint, _ requestID: UInt64, deadline: Instant) {
         inFlight[requestID] = InFlightHint(hint: hint, deadline: deadline)
         inFlightBytes += hint.record.count
+        invariant(
+            inFlight.count <= NodeHintSettings.maxInFlight, rule: "H2",
+            "\(inFlight.count) hints wait for an acknowledgement")
     }
 
     /// Completes a hint that the owner accepted or does not need, for example because it has a
     /// newer version or no longer owns the partition.
     mutating func markDelivered(_ requestID: UInt64) {
-        guard let entry = inFlight.removeValue(forKey: requestID) else { return }
-        inFlightBytes -= entry.hint.record.count
+        _ = takeInFlight(requestID)
         counts.replayed += 1
         backoff.reset()
         // The owner has replied to every hint, so it has also received the earlier message that
@@ -186,9 +191,16 @@ package struct PeerHints {
 
     /// Requeues an in-flight hint that the owner did not accept.
     mutating func requeue(_ requestID: UInt64) {
-        guard let entry = inFlight.removeValue(forKey: requestID) else { return }
-        inFlightBytes -= entry.hint.record.count
-        entry.hint.withRecord { enqueue($0, missedAt: entry.hint.missedAt) }
+        let hint = takeInFlight(requestID)
+        hint.withRecord { enqueue($0, missedAt: hint.missedAt) }
+    }
+
+    private mutating func takeInFlight(_ requestID: UInt64) -> Hint {
+        guard let hint = inFlight.removeValue(forKey: requestID)?.hint else {
+            invariantFailure(rule: "H2", "hint \(requestID) is not in flight")
+        }
+        inFlightBytes -= hint.record.count
+        return hint
     }
 
     /// Returns the request IDs of the in-flight hints that have timed out, in ascending order.

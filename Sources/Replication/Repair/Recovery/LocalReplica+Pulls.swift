@@ -15,6 +15,7 @@ extension LocalReplica {
         guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition) else {
             return RecoveryPullReplyMessage(status: .notOwner, horizon: .none).encoded()
         }
+        context.assertCurrent(epoch: epoch, for: partition)
         // Serve no page while a transaction on this partition is unresolved: the recovering peer
         // has lost the transaction's locks (intents) and could miss its writes.
         let (now, timeouts) = (context.now.instant, context.timeouts)
@@ -33,6 +34,14 @@ extension LocalReplica {
             horizon: horizons[partition])
         (reply.isServingClients, reply.resetLimit) = (context.isServingClients, resetLimit)
         reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty
+        defer {
+            costlyInvariant(
+                request.purpose != .catchUp || request.cursor > 0 || reply.status == .draining
+                    || moves.drainLimit(of: partition).map {
+                        promises.hasPromise(in: partition, upTo: $0)
+                    } != true, rule: "M3",
+                "a catch-up of \(partition) begins before the earlier promises have ended")
+        }
         if request.cursor == 0, isDraining(for: request, context) {
             reply.status = .draining
         } else if request.cursor == 0, store.digest(of: partition) == request.digest {

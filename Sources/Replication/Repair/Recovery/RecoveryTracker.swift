@@ -59,6 +59,14 @@ package struct RecoveryTracker: Sendable {
         peers.reconciled.insert(peer)
         if isPeerInSync { peers.inSync.insert(peer) }
         updateProgress(partition, peers)
+        let others = topology.establishedOwners(of: partition).count { $0 != node }
+        invariant(
+            !isInSync(partition) || peers.reconciled.count >= others
+                || peers.inSync.count > topology.maxStaleOwners(of: partition), rule: "R5",
+            "\(partition) has recovered from only \(peers.inSync.count) of \(others) owners")
+        invariant(
+            peer != topology.move(of: partition)?.destination, rule: "M4",
+            "\(partition) recovers from the destination of its move")
         return isInSync(partition) && peers.inSync.count < needed(for: partition)
     }
 
@@ -108,6 +116,9 @@ package struct RecoveryTracker: Sendable {
                 restartRecovery(partition)
             }
         }
+        costlyInvariant(
+            remaining == progress.count { $0 != nil }, rule: "R5",
+            "\(remaining) is not the number of recovering partitions")
     }
 
     /// The owners to recover from. The destination of a move may still lack writes (rule M4).

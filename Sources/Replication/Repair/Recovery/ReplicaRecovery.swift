@@ -184,6 +184,9 @@ extension ReplicaRecovery {
         }
         cancelPulls(PartitionSet(Partition.all))
         for partition in Partition.all { _ = replica.drop(partition) }
+        costlyInvariant(
+            Partition.all.allSatisfy { replica.store.keys(in: $0) == 0 }, rule: "M7",
+            "a member keeps records across the end of its lease")
         replica.startHistoryAfterRestart(context)
         start(context, replica)
         context.emit(.metadataChanged)
@@ -220,6 +223,12 @@ extension ReplicaRecovery {
                 } else {
                     start(context, replica)
                 }
+                costlyInvariant(
+                    replica.persistence.isIntact
+                        || Partition.all.allSatisfy {
+                            replica.partitions.isRecovering($0) || !context.isOwner(of: $0)
+                                || new.establishedOwners(of: $0) == [context.id]
+                        }, rule: "D2", "a node that has lost its records votes without recovering")
             }
         }
         for partition in replica.withheld.partitions {
@@ -323,6 +332,9 @@ extension ReplicaRecovery {
         guard isLost || deadline <= context.linkTime(of: pull.peer) else {
             return context.timers.add(.pull(id), due: context.now.instant + context.timeouts.retry)
         }
+        invariant(
+            isLost || !context.isDelivering(pull.peer), rule: "A4",
+            "a page of \(pull.partition) times out while its link is delivering")
         active[id] = nil
         guard isLost, pull.retriesLeft > 0 else {
             if pull.purpose != .recovery { moves.avoidedSources.insert(pull.peer) }
@@ -475,6 +487,12 @@ extension ReplicaRecovery {
         } else if pull.mayLackRoots {
             replica.partitions.recordIncompleteCopy(pull.partition, from: pull.peer)
         } else {
+            invariant(
+                pull.isFullyMerged && pull.startedAt >= previousBootDeadline, rule: "R5",
+                "a copy of \(pull.partition) counts, although it may lack writes")
+            invariant(
+                context.topologyVerifiedAt != nil, rule: "M4",
+                "a node recovers before it has read the topology register")
             let mayLackWrites = replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
             if mayLackWrites { resetIfDisposable(pull.partition, context, replica) }
@@ -656,6 +674,9 @@ extension ReplicaRecovery {
         while nextDropAt <= context.now.instant, dropped < MovePulls.dropSliceRecords,
             let partition = replica.moves.takeObsoletePartition()
         {
+            invariant(
+                !replica.stores(partition, context), rule: "M3",
+                "\(partition) is dropped by a node that owns it or is copying it")
             dropped += replica.drop(partition)
         }
         context.metrics.rebalance.droppedRecords += UInt64(dropped)
@@ -684,6 +705,13 @@ extension ReplicaRecovery {
             guard let missing = missingSources(of: partition, besides: done, topology, context)
             else { continue }
             if missing.isEmpty {
+                let (owners, count) = (topology.establishedOwners(of: partition), Set(done).count)
+                invariant(
+                    count >= owners.count { $0 != context.id }
+                        || count * 2 > owners.count
+                            && count > topology.maxStaleOwners(of: partition),
+                    rule: "M3",
+                    "\(partition) has caught up with only \(count) of \(owners.count) old owners")
                 replica.moves.finishCatchUp(of: partition, clock: context.clock.latest)
             }
             // The sources are read in turn, so that the second sends only what the first lacked.

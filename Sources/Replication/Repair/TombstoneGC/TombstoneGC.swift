@@ -192,6 +192,9 @@ extension TombstoneGC {
         guard let poll, poll.waiting.isEmpty else { return }
         self.poll = nil
         limit = roundLimit(poll.lowest, context)
+        invariant(
+            limit <= poll.lowest, rule: "T1",
+            "the horizon \(limit) is above a write in flight at \(poll.lowest)")
         queue = purgeablePartitions(below: limit, context, replica).reversed()
         startRounds(context, replica)
     }
@@ -226,6 +229,9 @@ extension TombstoneGC {
     ) {
         let includesAllOwners =
             participants.count == context.topology?.ownerIndexes(of: partition).count
+        invariant(
+            participants.count > context.topology?.maxStaleOwners(of: partition) ?? 0, rule: "T5",
+            "the \(participants.count) participants of a round may all lack a write")
         rounds[partition] = Round(
             limit: includesAllOwners ? limit : limit.partialLimit(round: context.nextID()),
             participants: participants, deadline: context.now.instant)
@@ -251,6 +257,9 @@ extension TombstoneGC {
         round.isAwaitingAcks = true
         round.deadline = context.now.instant + context.timeouts.operation
         rounds[partition] = round
+        invariant(
+            replica.horizons[partition].limit >= round.limit, rule: "T2",
+            "a round up to \(round.limit) begins, but older writes are still accepted")
         let message = HorizonProposeMessage(partition: partition, limit: round.limit)
         for owner in others {
             _ = context.send(message, round.request, to: owner)
@@ -275,6 +284,9 @@ extension TombstoneGC {
                 context.timeouts.operation + (ack.isUnsynced ? checkpointTimeout(context) : .zero)
             joinedRounds[partition] = (message.limit, context.now.instant + wait)
         }
+        invariant(
+            ack.digest == nil || replica.horizons[partition].limit >= message.limit, rule: "T2",
+            "a digest up to \(message.limit) is reported, but older writes are still accepted")
         _ = context.send(ack, request, to: peer)
     }
 
@@ -313,7 +325,8 @@ extension TombstoneGC {
     private mutating func advanceRound(
         _ partition: Partition, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard var round = rounds[partition], round.waiting.isEmpty else { return }
+        guard var round = rounds[partition] else { invariantFailure("\(partition) has no round") }
+        guard round.waiting.isEmpty else { return }
         if round.differs {
             // Give anti-entropy time to reconcile the owners, then propose again.
             round.isAwaitingAcks = false
@@ -332,6 +345,19 @@ extension TombstoneGC {
         _ replica: LocalReplica
     ) {
         context.metrics.tombstoneGC.completedRounds += 1
+        invariant(
+            round.waiting.isEmpty && !round.differs, rule: "T3",
+            "the owners of \(partition) have not agreed on their records")
+        invariant(
+            round.unsynced.isEmpty
+                && !unsyncedJoins.contains {
+                    $0.request == round.request && $0.coordinator == context.id
+                }, rule: "T4", "a round of \(partition) ends before it is on disk")
+        invariant(
+            !round.limit.isFullRoundLimit
+                || round.participants.count == context.topology?.ownerIndexes(of: partition).count,
+            rule: "T5",
+            "a round of only \(round.participants) counts for all owners of \(partition)")
         let message = HorizonStableMessage(partition: partition, limit: round.limit)
         for owner in round.participants where owner != context.id {
             _ = context.send(message, context.nextID(), to: owner)

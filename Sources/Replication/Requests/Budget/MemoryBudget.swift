@@ -149,6 +149,11 @@ package struct MemoryBudget {
         bytesByUse[holder.use.rawValue] += new.bytes - old.bytes
         holdings[holder.session, default: [:]][holder] = new.bytes > 0 || new.isWaiting ? new : nil
         if holdings[holder.session]?.isEmpty == true { holdings[holder.session] = nil }
+        costlyInvariant(
+            total.waitingBytes >= 0 && total.waitingBytes <= total.bytes
+                && (total.bytes == 0 || !holdings.isEmpty), rule: "W6",
+            "\(holdings.count) sessions hold \(total.bytes) bytes, of which \(total.waitingBytes) wait"
+        )
         minLargeSize = isNearlyFull ? min(Self.smallSize, usualLargeSize) : usualLargeSize
     }
 }
