@@ -239,9 +239,6 @@ def measure_greps(options, stack, scratch, documents):
             100 * nodes.total(f"grep_{part}_bytes") / data for part in ("index", "indexed")]
     for query in queries:
         greps = {name: nodes.grep for name, nodes in clusters.items()}
-        if not query.pattern and "old" in greps:
-            # Older builds need many seconds for this query.
-            times[query.name] |= compare(1, {"old": greps.pop("old")}, query)[0]
         medians, hits[query.name] = compare(options.rounds, greps | peers.answering(query), query)
         times[query.name] |= medians
     # Only one cluster is written to at a time, because they share their core.

@@ -7,8 +7,6 @@ struct JSONNameTests {
         "HTTP/MCP/MCPCall", "HTTP/MCP/MCPServer", "HTTP/MCP/MCPTool", "HTTP/OpenAPIDocument",
         "grepvine/Tracing/OTLPEncoder",
     ].map { "Sources/\($0).swift" }
-    /// A part of the hashed identity of an import, which stored jobs hold. Nothing prints it.
-    private static let unprinted = "maxLineSize"
 
     /// Returns the names in calls of `JSONWriter`, and the keys in literals such as `"a": .text(b)`
     /// and `"a": bSchema`, which declare log fields, JSON values and schemas.
@@ -41,7 +39,7 @@ struct JSONNameTests {
         let files = Repository.swiftFiles.filter {
             $0.path.hasPrefix("Sources/") && !Self.standards.contains($0.path)
         }
-        #expect(files.flatMap(Self.violations).filter { $0.reason != Self.unprinted } == [])
+        #expect(files.flatMap(Self.violations) == [])
     }
 
     @Test("the check finds each kind of name, and ignores values")

@@ -112,7 +112,7 @@ struct HTTPIngestHandler: HTTPHandler {
             default: throw HTTPProblem(unexpected: response)
             }
         } else if let outcome = try idempotent?.deliver(response, &call, node) {
-            return respond(outcome.result, isRepeated: outcome.isRepeated, &call, node, &output)
+            return respond(outcome.result, isRepeated: outcome.isRepeated, &call, &output)
         }
         try proceed(&call, node, &output)
     }
@@ -136,7 +136,7 @@ struct HTTPIngestHandler: HTTPHandler {
         }
         if result.stored == 0, result.rejected > 0 { throw .allRejected(result, hints: needsHint) }
         guard idempotent?.complete(result, &call, node) == nil else { return }
-        respond(result, isRepeated: false, &call, node, &output)
+        respond(result, isRepeated: false, &call, &output)
     }
 
     /// Passes the body of an idempotent request to the splitter, a few blocks in each turn.
@@ -208,8 +208,7 @@ struct HTTPIngestHandler: HTTPHandler {
     }
 
     private func respond(
-        _ result: IngestResult, isRepeated: Bool, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
+        _ result: IngestResult, isRepeated: Bool, _ call: inout HTTPCall, _ output: inout IOBuffer
     ) {
         let id = call.id
         call.respond(200, &output) { json in

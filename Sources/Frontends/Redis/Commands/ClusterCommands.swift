@@ -113,7 +113,7 @@ enum ClusterCommands {
         case ("SLOTS", 2):
             let view = RedisClusterView(node, reachedAt: client.localHost)
             let members = node.context.topology?.members ?? []
-            client.reply(&output) { append(client, slotsOf: view, members, &$0) }
+            client.reply(&output) { append(slotsOf: view, members, &$0) }
         case ("SHARDS", 2):
             let view = RedisClusterView(node, reachedAt: client.localHost)
             let members = node.context.topology?.members ?? []
@@ -171,7 +171,7 @@ enum ClusterCommands {
     }
 
     private static func append(
-        _ client: RedisCommandContext, slotsOf view: RedisClusterView, _ members: [Member],
+        slotsOf view: RedisClusterView, _ members: [Member],
         _ output: inout IOBuffer
     ) {
         let served = view.ranges.filter { $0.master != nil }

@@ -672,7 +672,7 @@ extension AntiEntropy {
         cedePartitions(opening.partitions, to: id.peer, context)
         return nextSymbols(
             after: 0, theirs: Int(opening.entryCount), expected: Int(opening.expectedDifferences),
-            id, context)
+            id)
     }
 
     /// Returns a time before which all writes have timestamps up to `limit`, even those from a node
@@ -717,14 +717,13 @@ extension AntiEntropy {
             return .unavailable
         }
         extendDeadlines(id, context)
-        return nextSymbols(after: count, theirs: snapshot.entries.count, expected: 0, id, context)
+        return nextSymbols(after: count, theirs: snapshot.entries.count, expected: 0, id)
     }
 
     /// Returns the next coded symbols of the sketch from which the peer decodes which records
     /// differ, or the full list of record IDs if that is smaller.
     private mutating func nextSymbols(
-        after count: Int, theirs: Int, expected: Int, _ id: AntiEntropyExchangeID,
-        _ context: NodeContext
+        after count: Int, theirs: Int, expected: Int, _ id: AntiEntropyExchangeID
     ) -> SketchReplyMessage {
         guard let index = snapshots.index(forKey: id) else {
             invariantFailure("\(id) has no snapshot")

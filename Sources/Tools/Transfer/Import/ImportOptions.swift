@@ -31,7 +31,7 @@ struct ImportOptions: Sendable {
             json.member("key", keyField?.hexadecimal)
             json.member("ttl", timeToLive?.wholeMilliseconds)
             json.member("consistency", consistency?.rawValue)
-            json.member("maxLineSize", maxLineSize)
+            json.member("max_line_size", maxLineSize)
         }
         return SHA256.digest(of: Array(description.utf8)).hexadecimal
     }
