@@ -38,7 +38,38 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     static let all =
         [write, writeReply, read, readReply, missed] + sync + repair + tombstoneGC + grep + keys
-        + outcomeRecovery + rebalancing + journal
+        + outcomeRecovery + rebalancing + journal + reports
+
+    /// Fields of the same type differ here, so that a layout in the wrong order fails a round trip.
+    private static let reports = {
+        let (node, time) = (NodeID(high: 1, low: 2), GrepvineTime(milliseconds: 9))
+        let marker = ProgressMarker(boot: 3, sequence: 4)
+        let report = MemberReport(
+            settings: MemberSettings(eviction: .s3fifo, maxMemory: 9, maxValueSize: 7, replicas: 3),
+            isInSync: true, knowsNonEvictingMember: false, marker: marker, flagValues: ["a": "b"],
+            isDiskFull: true, hasSpilledValues: true)
+        var key = VersionedKey(key: "k", state: KeyState(version: version, exists: true))
+        key.waitingSince = time
+        let position = PublicationPosition(stream: 1, messages: 2, keyEventLosses: 3)
+        return [
+            kind(MemberReportMessage(report, markers: [node: marker])),
+            kind(
+                ClockReplyMessage(
+                    reading: .init(wall: time, clusterTime: time), majorityRoundTrip: .seconds(1),
+                    grantsLease: true, nextCouncil: [node])),
+            kind(TrackMessage(stream: 1, sequence: 2, heartbeat: 3, prefixes: [[7]], keys: [key])),
+            kind(
+                InvalidateMessage(
+                    stream: 1, sequence: 2,
+                    items: [.invalidated(key, cause: .zero, rank: 1), .removed("a", version)])),
+            kind(PublishMessage(position: position, channel: [1], payload: [2, 3])),
+            kind(PublishReplyMessage(count: 2)),
+            kind(RoomRequestMessage(missingBytes: 1, bytesPerPartition: 2)),
+            kind(HorizonStableMessage(partition: Partition(number: 3), limit: version.clock)),
+            kind(GrepNextMessage(batch: 1, allowance: 2)),
+            kind(SpaceQueryMessage(need: 1)),
+        ]
+    }()
 
     private static let write = MessageKind(
         name: "write",

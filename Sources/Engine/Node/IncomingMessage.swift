@@ -11,7 +11,9 @@ struct IncomingMessage {
 
     private let kind: PeerMessageKind
     private let envelope: MessageEnvelope
-    /// The body of a peer's frame, which points into the connection's buffer.
+    /// The body of a peer's frame, which points into the connection's buffer. Decoders get it as a
+    /// span. Only a handler that passes records or keys on to the store in place gets the pointer,
+    /// because a `RecordView` and a `ReplicaPrefetchBatch` hold pointers.
     private var body = UnsafeRawBufferPointer(start: nil, count: 0)
     /// A message from this node, which was never encoded.
     private var local: (any DecodablePeerMessage)?
@@ -126,7 +128,7 @@ struct IncomingMessage {
             node.keyring.handleKeyringState(
                 try decode(KeyringStateMessage.self), request, from: sender, node.context)
         case .keyringOffer:
-            node.keyring.handleKeyringOffer(body, request, from: sender, node.context)
+            node.keyring.handleKeyringOffer(body.bytes, request, from: sender, node.context)
         case .membership: try deliverMembership(to: node)
         case .offer:
             node.antiEntropy.handleOffer(
@@ -205,14 +207,16 @@ struct IncomingMessage {
                     body, from: sender, epoch: epoch, node.context, node.replica))
         case .writeBatchReply:
             try require(
-                node.writes.handleWriteBatchReply(body, from: sender, node.context, node.replica))
+                node.writes.handleWriteBatchReply(
+                    body.bytes, from: sender, node.context, node.replica))
         case .versionBatch:
             try require(
                 node.peerBatches.handleReadBatch(
                     body, from: sender, epoch: epoch, node.context, node.replica))
         case .versionBatchReply:
             try require(
-                node.reads.handleVersionBatchReply(body, from: sender, node.context, node.replica)
+                node.reads.handleVersionBatchReply(
+                    body.bytes, from: sender, node.context, node.replica)
             )
         case .subscribers:
             node.pubSub.handleSubscribers(

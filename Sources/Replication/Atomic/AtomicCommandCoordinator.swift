@@ -120,7 +120,7 @@ package struct AtomicCommandCoordinator {
         var reader = BatchItemReader(body)
         while reader.remaining > 0 {
             guard let id = reader.word(), let bytes = reader.string(),
-                let response = CompactReply.response(decoding: bytes)
+                let response = CompactReply.response(decoding: bytes.bytes)
             else { return false }
             // The frame's header has the proposer's clock from before the later rounds.
             _ = context.clock.observe(response.version.clock, at: context.now.wall)
@@ -366,7 +366,7 @@ package struct AtomicCommandCoordinator {
             holders += 1
         }
         if holders >= topology.repliesNeeded(at: pending.queued.command.level, for: partition),
-            let response = query.found?.response.withUnsafeBytes(CompactReply.response(decoding:))
+            let response = query.found?.response.withRawSpan(CompactReply.response(decoding:))
         {
             context.metrics.outcomesRecovered += 1
             return finish(query.requestID, response, context)

@@ -42,20 +42,19 @@ struct CompactReply {
     }
 
     /// Decodes a response in either encoding; nil if it is malformed.
-    static func response(decoding bytes: UnsafeRawBufferPointer) -> Response? {
-        guard let tag = bytes.first.flatMap(Tag.init(rawValue:)) else {
-            return try? Response(decoding: bytes)
+    static func response(decoding bytes: RawSpan) -> Response? {
+        guard !bytes.isEmpty, let tag = Tag(rawValue: bytes.unsafeLoad(as: UInt8.self)) else {
+            return bytes.withUnsafeBytes { try? Response(decoding: $0) }
         }
-        guard bytes.count >= headerSize else { return nil }
+        guard bytes.byteCount >= headerSize else { return nil }
         let version = bytes.version(at: 1)
-        switch (tag, bytes.count - headerSize) {
+        switch (tag, bytes.byteCount - headerSize) {
         case (.ok, 0): return .atomic(.ok, version)
         case (.null, 0): return .atomic(.null, version)
         case (.integer, 8):
             return .atomic(.integer(Int64(bitPattern: bytes.word(at: headerSize))), version)
         case (.bytes, _):
-            let value = UnsafeRawBufferPointer(rebasing: bytes[headerSize...])
-            return .atomic(.bytes(Array(value)), version)
+            return .atomic(.bytes([UInt8](copying: bytes.extracting(headerSize...))), version)
         default: return nil
         }
     }

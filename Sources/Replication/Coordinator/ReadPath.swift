@@ -456,7 +456,6 @@ package struct ReadPath: ~Copyable {
 
 /// Estimates of the memory that clients' reads take.
 extension ReadPath {
-
     /// Estimates the size in bytes of the value that a read of the key will return. Other replicas
     /// may have a newer value, and the size is guessed for keys that this node does not own.
     /// Returns 0 for an owned key while the store has no large records, because the limit on the
@@ -922,14 +921,14 @@ extension ReadPath {
 
     /// Handles a replica's batch of versions. Returns false if the body is malformed.
     package mutating func handleVersionBatchReply(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
+        _ body: RawSpan, from owner: NodeID, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        guard body.count % 24 == 0 else { return false }
+        guard body.byteCount % 24 == 0 else { return false }
         let peer = context.peers.position(of: owner)
         var complete = spareBatch.take()
         defer { spareBatch = complete }
-        for offset in stride(from: 0, to: body.count, by: 24) {
+        for offset in stride(from: 0, to: body.byteCount, by: 24) {
             let id = body.word(at: offset)
             guard let index = fastPath.index(of: id) else { continue }
             if offset == 0 { recordLatency(of: owner, to: index, context) }

@@ -419,7 +419,6 @@ extension WritePath {
         _ = generalPath.update(id) { $0.isReadingOutcome = false }
         scheduleResend(id, context)
     }
-
 }
 
 /// Continues the writes in flight when the owners of their partitions change (rule M1).
@@ -857,14 +856,14 @@ extension WritePath {
 
     /// Handles a replica's batch of write acknowledgements. Returns false if the body is malformed.
     package mutating func handleWriteBatchReply(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: NodeContext,
+        _ body: RawSpan, from owner: NodeID, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        guard body.count % 8 == 0 else { return false }
+        guard body.byteCount % 8 == 0 else { return false }
         let peer = context.peers.position(of: owner)
         var complete = spareBatch.take()
         defer { spareBatch = complete }
-        for offset in stride(from: 0, to: body.count, by: 8) {
+        for offset in stride(from: 0, to: body.byteCount, by: 8) {
             let id = body.word(at: offset)
             guard let index = fastPath.index(of: id) else {
                 handleWriteReply(.accepted, of: id, from: owner, context, replica)

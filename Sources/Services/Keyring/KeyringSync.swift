@@ -1,5 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineReplication
+import GrepvineTransport
 
 /// Keeps the gossip keyring in sync across the cluster, and serves operators' requests to list or
 /// change it.
@@ -169,11 +170,14 @@ extension KeyringSync {
 
     /// Passes a peer's encrypted keyring to the runtime for decryption.
     package mutating func handleKeyringOffer(
-        _ envelope: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
+        _ envelope: RawSpan, _ request: UInt64, from peer: NodeID,
         _ context: NodeContext
     ) {
         context.perform(
-            .keyring(.decryptOffer(Array(envelope.prefix(1024)), from: peer, request: request)))
+            .keyring(
+                .decryptOffer(
+                    [UInt8](copying: envelope.extracting(first: 1024)), from: peer, request: request
+                )))
     }
 
     /// Records a peer's keyring state, and starts an exchange if either side has a newer keyring.

@@ -353,10 +353,12 @@ extension UnsafeRawBufferPointer {
 
 extension RawSpan {
     /// Returns the little-endian 64-bit integer at `offset`, which must be within the bounds.
+    @inline(__always)
     package func word(at offset: Int) -> UInt64 {
         UInt64(littleEndian: unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 
+    @inline(__always)
     package func version(at offset: Int) -> GrepvineVersion {
         GrepvineVersion(
             clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))

@@ -35,7 +35,7 @@ extension MessageKind {
             oldest: 1, sentAt: instant, coverage: coverage)
     }()
 
-    private static func kind<Message: DecodablePeerMessage & SendableMetatype>(
+    static func kind<Message: DecodablePeerMessage & SendableMetatype>(
         _ samples: Message...
     )
         -> MessageKind
