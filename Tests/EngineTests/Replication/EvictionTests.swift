@@ -33,7 +33,7 @@ struct EvictionTests {
         var bytes: [UInt8] = []
         key.bytes.withUnsafeBytes { PeerEvictionNotice.append($0, version, to: &bytes) }
         return bytes.withUnsafeBytes { bytes in
-            test.node.withReplica { $0.handleEvict(bytes, from: peer, &$1) }
+            test.node.withReplica { $0.handleEvict(bytes, from: peer, $1) }
         }
     }
 
@@ -92,7 +92,7 @@ struct EvictionTests {
         #expect(sendEvictionNotice("k", version(-5), from: test.node.id))
         let old = Record(key: "k", version: version(-9), value: [1])
         let new = Record(key: "k", version: version(-4), value: [2])
-        #expect(test.node.withReplica { $0.merge(old.encoded(), expected: nil, &$1) }.isRejection)
+        #expect(test.node.withReplica { $0.merge(old.encoded(), expected: nil, $1) }.isRejection)
         let rejected = try #require(copy(old))
         #expect(rejected.accepted == 0 && rejected.isComplete)
         let notice = rejected.evictionNotices.withUnsafeBytes {
@@ -110,12 +110,12 @@ struct EvictionTests {
         let delete = Record.tombstone("k", version(-9))
         #expect(try #require(copy(delete)).accepted == 1)
         #expect(
-            test.node.withReplica { $0.merge(delete.encoded(), expected: nil, &$1) }.isRejection)
+            test.node.withReplica { $0.merge(delete.encoded(), expected: nil, $1) }.isRejection)
         let later = Record.tombstone("k", version(-2))
         #expect(
-            test.node.withReplica { $0.merge(later.encoded(), expected: nil, &$1) } == .accepted)
+            test.node.withReplica { $0.merge(later.encoded(), expected: nil, $1) } == .accepted)
         #expect(
-            test.node.withReplica { $0.merge(later.encoded(), expected: nil, &$1) } == .accepted)
+            test.node.withReplica { $0.merge(later.encoded(), expected: nil, $1) } == .accepted)
     }
 
     @Test("a read reports the stable point once it passes the evicted version (E1, T4)")
@@ -140,7 +140,7 @@ struct EvictionTests {
             test.node.withReplica {
                 $0.mergeCopies(
                     bytes, from: HorizonList(Partition(of: record.key), .none),
-                    accepts: { _ in true }, &$1)
+                    accepts: { _ in true }, $1)
             }
         }
     }

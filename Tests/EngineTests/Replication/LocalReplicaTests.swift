@@ -41,7 +41,7 @@ struct LocalReplicaTests {
     private func write(at seconds: Int64) -> WriteCoordinator.Reply {
         let version = GrepvineVersion(clock: clock(seconds), origin: 1)
         let record = Record(key: "k", version: version, value: [1]).encoded()
-        return test.node.withReplica { $0.merge(record, expected: nil, &$1) }
+        return test.node.withReplica { $0.merge(record, expected: nil, $1) }
     }
 
     @Test("a partition is not owned once the topology omits the node")
@@ -72,7 +72,7 @@ struct LocalReplicaTests {
         ).encoded()
         for (owners, expected) in [([0], PartitionState.inSync), ([0, 1, 2], .catchingUp)] {
             adopt(owners: owners.map(UInt16.init), on: test)
-            let reply = test.node.withReplica { $0.merge(record, expected: nil, &$1) }
+            let reply = test.node.withReplica { $0.merge(record, expected: nil, $1) }
             let state = test.node.replica.state(of: partition, test.node.context)
             #expect(reply == .overloaded)
             #expect(state == expected)
@@ -82,7 +82,7 @@ struct LocalReplicaTests {
     @Test("a partition that lost data counts for no quorum until it is copied from both peers")
     func recovering() {
         adopt(owners: [0, 1, 2])
-        test.node.withReplica { $0.markDataLost(partition, &$1) }
+        test.node.withReplica { $0.markDataLost(partition, $1) }
         #expect(state == .recovering(hasMissedWrites: false))
         #expect(write(at: -1) == .acceptedWhileRecovering)
         test.node.withReplica { $0.markAllBehind($1) }
@@ -110,7 +110,7 @@ struct LocalReplicaTests {
         adopt(owners: [0, 1, 2])
         #expect(write(at: -10) == .accepted)
         let horizon = PurgeHorizon(limit: clock(-5), stable: clock(-5))
-        let wasReset = test.node.withReplica { $0.adoptHorizon(horizon, of: partition, &$1) }
+        let wasReset = test.node.withReplica { $0.adoptHorizon(horizon, of: partition, $1) }
         #expect(wasReset)
         #expect(test.node.store.liveKeys == 0)
         #expect(state.isRecovering)

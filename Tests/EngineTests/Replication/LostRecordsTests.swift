@@ -172,7 +172,7 @@ struct LostRecordsTests {
         let pull = RecoveryPullMessage(
             partition: Partition(of: Self.key), cursor: 0, digest: .empty, horizon: .none)
         for expected in [true, false] {
-            let page = node.withReplica { $0.handlePull(pull, epoch: $1.epoch, &$1) }
+            let page = node.withReplica { $0.handlePull(pull, epoch: $1.epoch, $1) }
             let reply = page?.withUnsafeBytes { RecoveryPullReplyMessage.decode($0)?.message }
             #expect(reply?.withholdsRoots == expected)
             node.replica.withheld.recordCopy(of: pull.partition, from: Self.members[1].id)

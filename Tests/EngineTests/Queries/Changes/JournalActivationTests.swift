@@ -87,7 +87,7 @@ struct JournalActivationTests {
         let floor = try #require(interval(of: "b", on: owner)?.floor)
         cluster.store("a", on: [1, 2])
         try resetPartitionStates(on: owner)
-        owner.change { $0.withReplica { $0.markDataLost(Partition(of: GrepvineKey("a")), &$1) } }
+        owner.change { $0.withReplica { $0.markDataLost(Partition(of: GrepvineKey("a")), $1) } }
         #expect(interval(of: "a", on: owner) == nil)
         _ = cluster.exchange()
         #expect(cluster.value(of: "a", at: 0) == "v")
@@ -108,7 +108,7 @@ struct JournalActivationTests {
             let states = node.replica.partitions
             node.replica.partitions.beginRecovery(of: partition)
             let horizon = PurgeHorizon(limit: limit, stable: limit)
-            _ = node.withReplica { $0.adoptHorizon(horizon, of: partition, &$1) }
+            _ = node.withReplica { $0.adoptHorizon(horizon, of: partition, $1) }
             node.replica.partitions = states
         }
         #expect(interval(of: "a", on: owner)?.floor ?? .start >= owner.now.instant)

@@ -37,7 +37,7 @@ private final class Owner {
 
     /// Merges `record` as a possibly delayed write from another coordinator.
     func write(_ record: Record) -> WriteCoordinator.Reply {
-        test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
+        test.node.withReplica { $0.merge(record.encoded(), expected: nil, $1) }
     }
 
     /// Merges `record` as a copy from an owner with the given purge horizon.
@@ -45,13 +45,13 @@ private final class Owner {
         record.encoded().withUnsafeBytes { bytes in
             test.node.withReplica {
                 $0.mergeCopies(
-                    bytes, from: HorizonList(partition, horizon), accepts: { _ in true }, &$1)
+                    bytes, from: HorizonList(partition, horizon), accepts: { _ in true }, $1)
             }
         }
     }
 
     func adopt(_ horizon: PurgeHorizon) {
-        _ = test.node.withReplica { $0.adoptHorizon(horizon, of: partition, &$1) }
+        _ = test.node.withReplica { $0.adoptHorizon(horizon, of: partition, $1) }
     }
 
     func purge() { test.node.replica.purgeWithoutAgreement(partition, upTo: horizon.stable) }

@@ -141,7 +141,7 @@ struct LostPurgeResultTests {
         }
         _ = coordinator.node.replica.joinPurgeRound(for: partition, upTo: limit)
         for test in cluster.nodes[1...] {
-            test.node.withReplica { $0.completePurgeRound(partition, upTo: limit, &$1) }
+            test.node.withReplica { $0.completePurgeRound(partition, upTo: limit, $1) }
         }
         #expect(cluster.nodes.map { $0.node.store.statistics.tombstones } == [1, 0, 0])
         cluster.run(for: .seconds(3))
@@ -163,7 +163,7 @@ struct LostPurgeResultTests {
             limits.append(limit)
         }
         let result = PurgeHorizon(limit: limits[1], stable: limits[0])
-        owner.node.withReplica { _ = $0.adoptHorizon(result, of: partition, &$1) }
+        owner.node.withReplica { _ = $0.adoptHorizon(result, of: partition, $1) }
         #expect(owner.metrics.tombstoneGC.partitionResets == 0)
         #expect(owner.metrics.tombstoneGC.purged == 1)
         #expect(owner.node.store.keys(in: partition) == 1)
