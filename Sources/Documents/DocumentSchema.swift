@@ -24,16 +24,15 @@ package struct DocumentSchema: Sendable {
     ///
     /// - Throws: The position in the schema of an unsupported keyword or an invalid value.
     package init(_ json: [UInt8]) throws(SchemaViolation) {
-        let compact = SchemaReader.compacted(json)
+        var reader = try JSONReader(document: json, maxDepth: Self.maxDepth)
+        let compact = reader.compacted(json.indices)
         guard compact.count <= Self.maxSize else {
             throw SchemaViolation(
                 .schema,
                 "the schema is \(compact.count) bytes without whitespace, the limit is"
                     + " \(Self.maxSize)")
         }
-        var reader = try SchemaReader(json, maxDepth: Self.maxDepth)
         root = try SchemaNode(from: &reader)
-        try reader.finish()
         text = String(decoding: compact, as: UTF8.self)
     }
 

@@ -4,7 +4,7 @@ import GrepvineDistCore
 struct EscapedText {
     private(set) var bytes: ArraySlice<UInt8>
 
-    /// - Parameter quoted: A string that `SchemaReader` has accepted, including its quotes.
+    /// - Parameter quoted: A string that `JSONReader` has accepted, including its quotes.
     init(quoted: ArraySlice<UInt8>) { bytes = quoted.dropFirst().dropLast() }
 
     var hasEscapes: Bool { bytes.contains(UInt8(ascii: "\\")) }

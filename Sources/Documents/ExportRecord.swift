@@ -47,17 +47,16 @@ package struct ExportRecord: Hashable, Sendable {
     /// Parses a line for which `isRecord` is true.
     package init(parsing line: [UInt8]) throws(FormatError) {
         self.init(key: [], contentType: .bytes, expiry: nil, value: [])
-        var json = JSONTokenizer(line, maxDepth: 2)
         var seen: [String] = []
         do {
-            guard try json.nextValue() == .object else { throw Self.invalid("expected an object") }
-            while try json.nextMember() {
+            var json = try JSONReader(line, maxDepth: 2)
+            guard json.nextValue() == .object else { throw Self.invalid("expected an object") }
+            while json.nextMember() {
                 let name = String(decoding: json.string.prefix(40), as: UTF8.self)
                 guard !seen.contains(name) else { throw Self.invalid("\(name) occurs twice") }
                 seen.append(name)
                 try readMember(name, &json)
             }
-            try json.finish()
         } catch {
             throw error as? FormatError ?? FormatError(reason: "\(error)")
         }
@@ -78,7 +77,7 @@ package struct ExportRecord: Hashable, Sendable {
         ("set", .set), ("zset", .sortedSet), ("stream", .stream),
     ]
 
-    private mutating func readMember(_ name: String, _ json: inout JSONTokenizer) throws {
+    private mutating func readMember(_ name: String, _ json: inout JSONReader) throws {
         switch name {
         case "$key": key = try Self.readBytes(of: name, &json)
         case "value": value = try Self.readBytes(of: name, &json)
@@ -92,7 +91,9 @@ package struct ExportRecord: Hashable, Sendable {
             }
             contentType = type
         case "expires":
-            guard try json.nextValue() == .number, let time = json.integer, time > 0 else {
+            guard json.nextValue() == .number,
+                let time = Int64(String(decoding: json.token, as: UTF8.self)), time > 0
+            else {
                 throw Self.invalid("expires must be a positive integer")
             }
             expiry = GrepvineTime(milliseconds: time)
@@ -100,15 +101,15 @@ package struct ExportRecord: Hashable, Sendable {
         }
     }
 
-    private static func readBytes(of name: String, _ json: inout JSONTokenizer) throws -> [UInt8] {
-        let token = try json.nextValue()
+    private static func readBytes(of name: String, _ json: inout JSONReader) throws -> [UInt8] {
+        let token = json.nextValue()
         if token == .string { return json.string }
-        if token == .object, try json.nextMember(), json.string.elementsEqual("bytes".utf8),
-            try json.nextValue() == .string
+        if token == .object, json.nextMember(), json.string.elementsEqual("bytes".utf8),
+            json.nextValue() == .string
         {
             var text = json.string
             for _ in 0..<2 where text.last == UInt8(ascii: "=") { text.removeLast() }
-            if let bytes = Base64.decoded(text), try !json.nextMember() { return bytes }
+            if let bytes = Base64.decoded(text), !json.nextMember() { return bytes }
         }
         throw invalid(#"\#(name) must be a string or {"bytes":"BASE64"}"#)
     }

@@ -1,8 +1,7 @@
 package import GrepvineDistCore
-import GrepvineJSON
 
 /// A validator of the documents of an `IngestBatch`, which also builds their keys. It reads a
-/// typical document once and without an allocation.
+/// document once and, unless its key has escapes, without an allocation.
 package struct IngestScanner {
     /// The maximum nesting depth of a document.
     package static let maxDepth = 128
@@ -11,105 +10,111 @@ package struct IngestScanner {
     package private(set) var key: [UInt8]
     /// The length of the part that all keys share.
     private let sharedLength: Int
-    /// The path of the member that holds the key; nil if keys are generated.
-    private let field: [UInt8]?
-    private let isNested: Bool
+    /// The path of the member that holds the key; empty if keys are generated.
+    private let field: [UInt8]
+    /// The positions in `field` at which a name may end. A dot separates two names or is part of
+    /// one, because loggers write both forms.
+    private let nameEnds: [Int]
+    /// A bit for each length that such a name may have, modulo 64.
+    private let nameLengths: UInt64
     private let isText: Bool
     private let bytes: [UInt8]
-    private var tokenizer: JSONTokenizer
 
     package init(_ batch: IngestBatch) {
         switch batch.keys {
         case .field(let name):
-            (key, field) = (batch.prefix, name.starts(with: "$.".utf8) ? Array(name[2...]) : name)
-        case .generated(let stem): (key, field) = (batch.prefix + stem, nil)
+            let path = name.starts(with: "$.".utf8) ? Array(name[2...]) : name
+            (key, field, isText) = (batch.prefix, path, false)
+            nameEnds = path.indices.filter { path[$0] == UInt8(ascii: ".") } + [path.count]
+            nameLengths = nameEnds.count > 1 ? .max : 1 &<< UInt64(path.count)
+        case .generated(let stem):
+            (key, field, isText) = (batch.prefix + stem, [], batch.isText)
+            (nameEnds, nameLengths) = ([], 0)
         }
-        isNested = field?.contains(UInt8(ascii: ".")) == true
-        isText = field == nil && batch.isText
         (sharedLength, bytes) = (key.count, batch.documents.bytes)
-        tokenizer = JSONTokenizer(
-            batch.documents.bytes, maxDepth: Self.maxDepth, options: .loneSurrogates)
     }
 
     /// Checks that a document is one JSON object, and sets `key`. If the key's member occurs more
     /// than once, the last one counts.
     package mutating func scan(_ document: DocumentBuffer.Entry) throws(IngestError) {
         key.removeLast(key.count - sharedLength)
-        if !isText, isNested || !scanOnFastPath(document.range) { try scanOnGeneralPath(document) }
-        if field == nil { appendOrdinal(document.ordinal) }
-    }
-
-    mutating func scanOnFastPath(_ range: Range<Int>) -> Bool {
-        unsafe bytes.withUnsafeBytes { bytes in
-            let text = unsafe UnsafeRawBufferPointer(rebasing: bytes[range])
-            guard let found = unsafe DocumentFastPath.keyRange(in: text, field: field) else {
-                return false
-            }
-            unsafe key.append(contentsOf: UnsafeRawBufferPointer(rebasing: text[found]))
-            return true
-        }
-    }
-
-    mutating func scanOnGeneralPath(_ document: DocumentBuffer.Entry) throws(IngestError) {
-        tokenizer.restart(at: document.range)
-        let problem: (code: String, reason: String)?
-        do {
-            problem = try readDocument()
-        } catch {
-            let offset = error.offset - document.range.lowerBound
-            problem = (IngestError.invalidJSON, "\(error.reason) at byte \(offset)")
-        }
-        if let problem {
+        if !isText,
+            let problem = unsafe bytes.withUnsafeBytes({
+                unsafe readDocument(UnsafeRawBufferPointer(rebasing: $0[document.range]))
+            })
+        {
             throw IngestError(line: document.line, code: problem.code, reason: problem.reason)
         }
+        if nameEnds.isEmpty { appendOrdinal(document.ordinal) }
     }
 
-    /// Returns the reason why a valid JSON text cannot be stored, or nil.
-    private mutating func readDocument() throws(JSONError) -> (code: String, reason: String)? {
-        let first = try tokenizer.nextValue()
-        guard first == .object else {
-            try skipContent(of: first)
-            try tokenizer.finish()
-            return (IngestError.notAnObject, "a document must be a JSON object")
+    /// Appends the value of the key's member. Returns the reason why the text cannot be stored.
+    private mutating func readDocument(_ text: UnsafeRawBufferPointer) -> (
+        code: String, reason: String
+    )? {
+        var cursor = unsafe JSONCursor(text)
+        var value: JSONNode?
+        guard cursor.skip("{"), readMembers(&cursor, from: 0, maxDepth: Self.maxDepth - 1, &value),
+            cursor.finish()
+        else {
+            cursor = unsafe JSONCursor(text)
+            return cursor.firstError(maxDepth: Self.maxDepth).map {
+                (IngestError.invalidJSON, "\($0.reason) at byte \($0.offset)")
+            } ?? (IngestError.notAnObject, "a document must be a JSON object")
         }
-        let hasField = try readMembers(field)
-        try tokenizer.finish()
-        guard let field, key.count == sharedLength else { return nil }
+        if let value, value.isString || value.isInteger {
+            var buffer: [UInt8] = []
+            unsafe value.withText(buffer: &buffer) { unsafe key.append(contentsOf: $0) }
+        }
+        guard !nameEnds.isEmpty, key.count == sharedLength else { return nil }
         let name = String(decoding: field, as: UTF8.self)
-        return hasField
+        return value != nil
             ? (IngestError.invalidKey, "member '\(name)' must be a non-empty string or an integer")
             : (IngestError.missingKey, "the document has no member '\(name)'")
     }
 
-    /// Reads the rest of an object, and returns whether it has a member at `path`. A dot in the
-    /// path separates two names or is part of one, because loggers write both forms.
-    private mutating func readMembers(_ path: [UInt8]?) throws(JSONError) -> Bool {
-        var hasField = false
-        while try tokenizer.nextMember() {
-            let isField = if let path { tokenizer.stringEquals(path) } else { false }
-            let parent: [UInt8]? = isNested ? tokenizer.string + [UInt8(ascii: ".")] : nil
-            let value = try tokenizer.nextValue()
-            if isField {
-                hasField = true
-                key.removeLast(key.count - sharedLength)
-                if value == .string { key += tokenizer.string }
-                if value == .number { tokenizer.appendInteger(to: &key) }
-            } else if value == .object, let path, let parent, path.starts(with: parent) {
-                if try readMembers(Array(path[parent.count...])) { hasField = true }
+    /// Reads the rest of an object, and finds the value at the part of `field` from `start` on.
+    /// Returns whether the syntax is valid.
+    @inline(never)
+    private func readMembers(
+        _ outer: inout JSONCursor, from start: Int, maxDepth: Int, _ value: inout JSONNode?
+    ) -> Bool {
+        var cursor = outer
+        defer { outer = cursor }
+        if cursor.skip("}") { return true }
+        repeat {
+            guard let name = cursor.readName(withOneOf: nameLengths, maxDepth: maxDepth) else {
+                break
+            }
+            let end = end(of: name, cursor, from: start)
+            if let end, end < field.count, maxDepth > 0, cursor.skip("{") {
+                guard
+                    cursor.outOfLine({
+                        readMembers(&$0, from: end + 1, maxDepth: maxDepth - 1, &value)
+                    })
+                else { return false }
                 continue
             }
-            try skipContent(of: value)
-        }
-        return hasField
+            _ = cursor.peek()
+            let position = cursor.index
+            guard cursor.skipValue(maxDepth: maxDepth) else { return false }
+            if end == field.count { value = cursor.node(from: position) }
+        } while cursor.skip(",")
+        return cursor.skip("}")
     }
 
-    private mutating func skipContent(of token: JSONTokenizer.Token) throws(JSONError) {
-        switch token {
-        case .object:
-            while try tokenizer.nextMember() { try skipContent(of: tokenizer.nextValue()) }
-        case .array:
-            while try tokenizer.nextElement() { try skipContent(of: tokenizer.nextValue()) }
-        case .string, .number, .bool, .null: break
+    /// Returns the position at which the name that was just read ends, if `field` has it at `start`.
+    @inline(__always)
+    private func end(of name: Range<Int>, _ cursor: JSONCursor, from start: Int) -> Int? {
+        nameEnds.first { end in
+            guard cursor.hasEscape else {
+                return end - start == name.count
+                    && name.allSatisfy {
+                        cursor.byte(at: $0) == field[$0 &- name.lowerBound &+ start]
+                    }
+            }
+            return end >= start
+                && cursor.compareString(at: name, with: field.span.extracting(start..<end)) == 0
         }
     }
 

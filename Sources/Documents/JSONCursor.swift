@@ -1,23 +1,49 @@
 import CVectors
 import GrepvineDistCore
 
-/// A position in a JSON text, which checks the syntax that it moves past. It builds no tokens,
-/// reports no reasons and does not allocate. The syntax is that of `JSONTokenizer` with the option
-/// `loneSurrogates`. After a method has failed, the position is unspecified.
+/// A position in a JSON text (RFC 8259), which checks the syntax that it moves past. It builds no
+/// tokens and does not allocate, and it accepts invalid UTF-8 and unpaired surrogates. After
+/// `skipValue` has failed, the cursor is at the error and knows the reason.
 ///
-/// The text must outlive the cursor. The unsafe reads are in `byte(at:)` and `skipPlainCharacters`;
-/// both check the length first.
+/// The text must outlive the cursor. Each unsafe read checks the length first.
 @safe struct JSONCursor {
     /// The text. A buffer pointer would compute its length for each byte.
     private let base: UnsafeRawPointer?
     private let count: Int
     private(set) var index = 0
-    /// Whether the last string had an escape sequence.
-    private(set) var hasEscape = false
+    private var status = Status.plain
 
-    init(_ text: UnsafeRawBufferPointer) {
+    /// What the last string was like, or why the cursor has failed. Both share one byte, so that
+    /// the reasons cost a valid text nothing.
+    private enum Status: String {
+        case plain, escaped
+        case noValue = "expected a value"
+        case noName = "expected a name"
+        case noColon = "expected a colon"
+        case openObject = "expected a comma or }"
+        case openArray = "expected a comma or ]"
+        case openString = "unterminated string"
+        case controlCharacter = "unescaped control character in a string"
+        case unknownEscape = "invalid escape sequence"
+        case shortEscape = "expected four hexadecimal digits"
+        case tooDeep = "nesting depth exceeds the limit of"
+        case trailingText = "unexpected characters after the value"
+    }
+
+    /// Whether the last string had an escape sequence.
+    @inline(__always)
+    var hasEscape: Bool { status == .escaped }
+
+    init(_ text: UnsafeRawBufferPointer, at start: Int = 0) {
         unsafe base = text.baseAddress
-        count = text.count
+        (count, index) = (text.count, start)
+    }
+
+    /// Moves past the rest of the text, and returns nil if that is one valid value.
+    mutating func firstError(maxDepth: Int) -> JSONError? {
+        if skipValue(maxDepth: maxDepth), finish() || fail(.trailingText) { return nil }
+        let limit = status == .tooDeep ? " \(maxDepth)" : ""
+        return JSONError(reason: status.rawValue + limit, offset: index)
     }
 
     /// Moves past any whitespace and returns the next byte, or 0 at the end of the text.
@@ -40,11 +66,11 @@ import GrepvineDistCore
     /// Reads a member's name and the colon. Returns the position of the name between its quotes.
     @inline(__always)
     mutating func readName() -> Range<Int>? {
-        guard skip("\"") else { return nil }
+        guard skip("\"") || fail(.noName) else { return nil }
         let start = index
         guard skipRestOfString() else { return nil }
         let end = index &- 1
-        return skip(":") ? unsafe Range(uncheckedBounds: (start, end)) : nil
+        return skip(":") || fail(.noColon) ? unsafe Range(uncheckedBounds: (start, end)) : nil
     }
 
     /// Moves past the members of an object whose names have no escape and none of the `lengths`, a
@@ -67,9 +93,11 @@ import GrepvineDistCore
     mutating func skipValue(maxDepth: Int) -> Bool {
         if skip("\"") { return skipRestOfString() }
         let first = byte(at: index)
-        guard first == UInt8(ascii: "{") || first == UInt8(ascii: "[") else { return skipScalar() }
+        guard first == UInt8(ascii: "{") || first == UInt8(ascii: "[") else {
+            return skipScalar() || fail(.noValue)
+        }
         index &+= 1
-        return maxDepth > 0
+        return (maxDepth > 0 || fail(.tooDeep))
             && outOfLine {
                 $0.skipItems(ofObject: first == UInt8(ascii: "{"), maxDepth: maxDepth &- 1)
             }
@@ -86,7 +114,7 @@ import GrepvineDistCore
     @inline(__always)
     mutating func outOfLine(_ body: (inout JSONCursor) -> Bool) -> Bool {
         var copy = self
-        defer { (index, hasEscape) = (copy.index, copy.hasEscape) }
+        defer { (index, status) = (copy.index, copy.status) }
         return body(&copy)
     }
 
@@ -99,27 +127,35 @@ import GrepvineDistCore
                 return false
             }
         } while skip(",")
-        return skip(close)
+        return skip(close) || fail(isObject ? .openObject : .openArray)
     }
 
     @inline(__always)
     private mutating func skipScalar() -> Bool {
         switch byte(at: index) {
-        case UInt8(ascii: "t"): return take("t") && take("r") && take("u") && take("e")
-        case UInt8(ascii: "f"): return take("f") && take("a") && take("l") && take("s") && take("e")
-        case UInt8(ascii: "n"): return take("n") && take("u") && take("l") && take("l")
+        case UInt8(ascii: "t"): return takeWord(endingAfter: 4, with: "t", "r", "u", "e")
+        case UInt8(ascii: "f"): return takeWord(endingAfter: 5, with: "a", "l", "s", "e")
+        case UInt8(ascii: "n"): return takeWord(endingAfter: 4, with: "n", "u", "l", "l")
         default:
-            guard skipInteger(), !take(".") || skipDigits() else { return false }
+            _ = take("-")
+            guard take("0") || skipDigits(), !take(".") || skipDigits() else { return false }
             guard take("e") || take("E") else { return true }
             _ = take("+") || take("-")
             return skipDigits()
         }
     }
 
+    /// Moves past `length` bytes if these are their last four.
     @inline(__always)
-    mutating func skipInteger() -> Bool {
-        _ = take("-")
-        return take("0") || skipDigits()
+    private mutating func takeWord(
+        endingAfter length: Int, with first: Unicode.Scalar, _ second: Unicode.Scalar,
+        _ third: Unicode.Scalar, _ fourth: Unicode.Scalar
+    ) -> Bool {
+        let start = index
+        index &+= length &- 4
+        if take(first), take(second), take(third), take(fourth) { return true }
+        index = start
+        return false
     }
 
     @inline(__always)
@@ -132,20 +168,32 @@ import GrepvineDistCore
 
     /// Moves past the closing quote of a string whose opening quote has been read.
     @inline(__always)
-    mutating func skipRestOfString() -> Bool {
-        hasEscape = false
+    private mutating func skipRestOfString() -> Bool {
+        status = .plain
         skipPlainCharacters()
         return take("\"") || outOfLine { $0.skipRestOfEscapedString() }
     }
 
     @inline(never)
     private mutating func skipRestOfEscapedString() -> Bool {
-        hasEscape = true
-        while take("\\"), let escape = escape(at: index) {
+        status = .escaped
+        while take("\\"), index < count {
+            guard let escape = escape(at: index) else {
+                index += 1
+                guard byte(at: index - 1) == UInt8(ascii: "u") else { return fail(.unknownEscape) }
+                while hexDigit(byte(at: index)) != nil { index += 1 }
+                return fail(.shortEscape)
+            }
             index &+= escape.length
             skipPlainCharacters()
             if take("\"") { return true }
         }
+        return fail(index < count ? .controlCharacter : .openString)
+    }
+
+    @inline(__always)
+    private mutating func fail(_ reason: Status) -> Bool {
+        status = reason
         return false
     }
 
@@ -242,7 +290,9 @@ extension JSONCursor {
                 if order != 0 { return order }
                 continue
             }
-            for byte in UTF8.encode(unescape(at: &position)) ?? UTF8.encodedReplacementCharacter {
+            for byte in unescape(at: &position).flatMap(UTF8.encode)
+                ?? UTF8.encodedReplacementCharacter
+            {
                 let order = compare(byte, with: other)
                 if order != 0 { return order }
             }
@@ -257,7 +307,7 @@ extension JSONCursor {
             let first = byte(at: position)
             position += 1
             if first == UInt8(ascii: "\\") {
-                UTF8.encode(unescape(at: &position)) { output.append($0) }
+                UTF8.encode(unescape(at: &position) ?? "\u{fffd}") { output.append($0) }
             } else {
                 output.append(first)
             }
@@ -273,8 +323,20 @@ extension JSONCursor {
         }
     }
 
+    /// Returns the position after the first unpaired surrogate in the rest of a valid text.
+    func endOfLoneSurrogate() -> Int? {
+        var position = index
+        while position < count, let base = unsafe base {
+            position +=
+                unsafe grepvine_offset_of(base + position, UInt8(ascii: "\\"), count - position) + 1
+            if position < count, unescape(at: &position) == nil { return position }
+        }
+        return nil
+    }
+
     /// Reads the escape sequence that follows a backslash, or two that form a surrogate pair.
-    private func unescape(at position: inout Int) -> Unicode.Scalar {
+    /// Returns nil for a surrogate without a partner.
+    private func unescape(at position: inout Int) -> Unicode.Scalar? {
         guard let (first, length) = escape(at: position) else {
             preconditionFailure("the string at \(position) was not checked")
         }
@@ -286,7 +348,7 @@ extension JSONCursor {
             position += 1 + second.length
             value = 0x10000 + ((first & 0x3ff) << 10 | second.unit & 0x3ff)
         }
-        return Unicode.Scalar(value) ?? "\u{fffd}"
+        return Unicode.Scalar(value)
     }
 
     /// Returns the `Double` that is nearest to a number. It may allocate only for a number of more
@@ -305,7 +367,7 @@ extension JSONCursor {
             if hasPoint { divisor *= 10 }
         }
         // Both operands are exact, so the quotient is rounded correctly (Clinger, 1990).
-        return Double(isNegative ? -digits : digits) / Double(divisor)
+        return Double(digits) / Double(isNegative ? -divisor : divisor)
     }
 
     func exactNumber(at range: Range<Int>) -> JSONNumber {

@@ -22,6 +22,8 @@
     package var isArray: Bool { first == "[" }
     package var isContainer: Bool { first == "{" || isArray }
     var isNumber: Bool { first == "-" || ("0"..."9").contains(first) }
+    /// Whether the value is a number without a fraction or an exponent.
+    var isInteger: Bool { unsafe isNumber && bytes.dropFirst().allSatisfy { $0 &- 0x30 < 10 } }
 
     package static func == (left: Self, right: Self) -> Bool { unsafe left.start == right.start }
 

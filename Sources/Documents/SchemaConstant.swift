@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// A value of `enum` or `const`. As in JSON Schema, equality ignores escapes, the notation of
 /// numbers and the order of members.
 enum SchemaConstant: Hashable, Sendable {
@@ -11,14 +9,14 @@ enum SchemaConstant: Hashable, Sendable {
     case object([[UInt8]: SchemaConstant])
 
     /// Reads the value that begins with `token`. An object must not repeat a name.
-    init(_ token: JSONTokenizer.Token, from reader: inout SchemaReader) throws(SchemaViolation) {
+    init(_ token: JSONReader.Token, from reader: inout JSONReader) throws(SchemaViolation) {
         var budget = DocumentSchema.maxSize
         try self.init(token, from: &reader, &budget)
     }
 
     /// - Parameter budget: The number of values that may still be read. A document can have
     ///   millions, which no constant of a schema equals.
-    private init(_ token: JSONTokenizer.Token, from reader: inout SchemaReader, _ budget: inout Int)
+    private init(_ token: JSONReader.Token, from reader: inout JSONReader, _ budget: inout Int)
         throws(SchemaViolation)
     {
         budget -= 1
@@ -32,16 +30,16 @@ enum SchemaConstant: Hashable, Sendable {
         case .string: self = .string(reader.string)
         case .array:
             var elements: [SchemaConstant] = []
-            while try reader.nextElement() {
-                elements.append(try SchemaConstant(try reader.nextValue(), from: &reader, &budget))
+            while reader.nextElement() {
+                elements.append(try SchemaConstant(reader.nextValue(), from: &reader, &budget))
             }
             self = .array(elements)
         case .object:
             var members: [[UInt8]: SchemaConstant] = [:]
-            while try reader.nextMember() {
+            while reader.nextMember() {
                 let name = reader.string
                 guard members[name] == nil else { throw .duplicate(name) }
-                members[name] = try SchemaConstant(try reader.nextValue(), from: &reader, &budget)
+                members[name] = try SchemaConstant(reader.nextValue(), from: &reader, &budget)
             }
             self = .object(members)
         }

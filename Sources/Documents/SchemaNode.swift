@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// One schema or subschema in compiled form.
 struct SchemaNode: Sendable {
     /// A set of the names that `type` accepts.
@@ -87,7 +85,7 @@ struct SchemaNode: Sendable {
 /// Compiles the text of a schema. A keyword is either supported with its standard meaning or
 /// refused, so that a schema never accepts more than its author expects.
 extension SchemaNode {
-    private typealias Reader = SchemaReader
+    private typealias Reader = JSONReader
 
     /// The keywords that do not affect validation.
     private static let annotations: Set = [
@@ -97,13 +95,13 @@ extension SchemaNode {
     private static let dialect = "https://json-schema.org/draft/2020-12/schema"
 
     /// Reads the next value as a schema.
-    init(from reader: inout SchemaReader) throws(SchemaViolation) {
-        switch try reader.nextValue() {
+    init(from reader: inout JSONReader) throws(SchemaViolation) {
+        switch reader.nextValue() {
         case .bool(let value): self.init(acceptsAll: value)
         case .object:
             self.init(acceptsAll: true)
             var seen: Set<[UInt8]> = []
-            while try reader.nextMember() {
+            while reader.nextMember() {
                 let keyword = reader.string
                 guard seen.insert(keyword).inserted else { throw .duplicate(keyword) }
                 do {
@@ -139,16 +137,16 @@ extension SchemaNode {
         case "default":
             let start = reader.offset
             _ = try Self.constant(&reader)
-            defaultValue = Reader.compacted(reader.bytes[start..<reader.offset])
+            defaultValue = reader.compacted(start..<reader.offset)
         case "x-trim": trims = try Self.flag(&reader)
         case "x-truncate": truncates = try Self.flag(&reader)
         case "x-drop-unknown": dropsUnknown = try Self.flag(&reader)
         case "$schema":
             let names = [Self.dialect, Self.dialect + "#"].map { Array($0.utf8) }
-            guard try reader.nextValue() == .string, names.contains(reader.string) else {
+            guard reader.nextValue() == .string, names.contains(reader.string) else {
                 throw Self.expected(Self.dialect)
             }
-        case _ where Self.annotations.contains(keyword): try reader.skipValue()
+        case _ where Self.annotations.contains(keyword): reader.skipValue()
         default:
             throw SchemaViolation(.schema, "the keyword \"\(keyword.prefix(64))\" is not supported")
         }
@@ -159,8 +157,8 @@ extension SchemaNode {
     }
 
     private mutating func readProperties(_ reader: inout Reader) throws(SchemaViolation) {
-        guard try reader.nextValue() == .object else { throw Self.expected("an object") }
-        while try reader.nextMember() {
+        guard reader.nextValue() == .object else { throw Self.expected("an object") }
+        while reader.nextMember() {
             let (name, quoted) = (reader.string, Array(reader.token))
             let index = try indexOfProperty(name)
             guard properties[index].schema == nil else { throw .duplicate(name) }
@@ -178,9 +176,9 @@ extension SchemaNode {
 
     private mutating func readRequired(_ reader: inout Reader) throws(SchemaViolation) {
         let invalid = Self.expected("an array of distinct strings")
-        guard try reader.nextValue() == .array else { throw invalid }
-        while try reader.nextElement() {
-            guard try reader.nextValue() == .string else { throw invalid }
+        guard reader.nextValue() == .array else { throw invalid }
+        while reader.nextElement() {
+            guard reader.nextValue() == .string else { throw invalid }
             let index = try indexOfProperty(reader.string)
             guard !properties[index].isRequired else { throw invalid }
             properties[index].isRequired = true
@@ -237,24 +235,24 @@ extension SchemaNode {
     }
 
     private static func constant(_ reader: inout Reader) throws(SchemaViolation) -> SchemaConstant {
-        try SchemaConstant(try reader.nextValue(), from: &reader)
+        try SchemaConstant(reader.nextValue(), from: &reader)
     }
 
     private static func count(_ reader: inout Reader) throws(SchemaViolation) -> Int {
-        guard try reader.nextValue() == .number, let count = JSONNumber(reader.token).count else {
+        guard reader.nextValue() == .number, let count = JSONNumber(reader.token).count else {
             throw expected("an integer that is not negative")
         }
         return count
     }
 
     private static func bound(_ reader: inout Reader) throws(SchemaViolation) -> Bound {
-        guard try reader.nextValue() == .number else { throw expected("a number") }
+        guard reader.nextValue() == .number else { throw expected("a number") }
         return Bound(
             value: JSONNumber(reader.token), text: String(decoding: reader.token, as: UTF8.self))
     }
 
     private static func flag(_ reader: inout Reader) throws(SchemaViolation) -> Bool {
-        guard case .bool(let flag) = try reader.nextValue() else { throw expected("true or false") }
+        guard case .bool(let flag) = reader.nextValue() else { throw expected("true or false") }
         return flag
     }
 

@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// One pass over a document that normalises it and checks it against a schema.
 ///
 /// Changes replace ranges of the original in ascending order, so all other bytes stay as they are,
@@ -8,7 +6,7 @@ struct SchemaValidator {
     /// The limit on the bytes that defaults add to one document.
     static let maxGrowth = 1 << 20
 
-    private var reader: SchemaReader
+    private var reader: JSONReader
     /// The changed document up to the position `copied` of the original.
     private var output: [UInt8] = []
     private var copied: Int
@@ -18,20 +16,20 @@ struct SchemaValidator {
     static func apply(_ schema: SchemaNode, to bytes: [UInt8], in range: Range<Int>)
         throws(SchemaViolation) -> [UInt8]?
     {
-        let reader = try SchemaReader(bytes, in: range, maxDepth: DocumentSchema.maxDocumentDepth)
+        let reader = try JSONReader(
+            document: bytes, in: range, maxDepth: DocumentSchema.maxDocumentDepth)
         var validator = Self(reader: reader, copied: range.lowerBound)
         try validator.checkValue(schema)
-        try validator.reader.finish()
         guard validator.copied > range.lowerBound else { return nil }
         return validator.output + bytes[validator.copied..<range.upperBound]
     }
 
     private mutating func checkValue(_ schema: SchemaNode.Child?) throws(SchemaViolation) {
-        if let schema { try checkValue(schema.node) } else { try reader.skipValue() }
+        if let schema { try checkValue(schema.node) } else { reader.skipValue() }
     }
 
     private mutating func checkValue(_ schema: SchemaNode) throws(SchemaViolation) {
-        let token = try reader.nextValue()
+        let token = reader.nextValue()
         try checkType(of: token, schema.types)
         if let constants = schema.constants, token != .string {
             var lookahead = reader
@@ -48,7 +46,7 @@ struct SchemaValidator {
         }
     }
 
-    private func checkType(of token: JSONTokenizer.Token, _ types: SchemaNode.Types)
+    private func checkType(of token: JSONReader.Token, _ types: SchemaNode.Types)
         throws(SchemaViolation)
     {
         let type: SchemaNode.Types =
@@ -69,10 +67,10 @@ struct SchemaValidator {
     private mutating func checkObject(_ schema: SchemaNode) throws(SchemaViolation) {
         var (seen, end) = (0 as UInt128, reader.offset)
         var (hasKept, hasDropped) = (false, false)
-        while try reader.nextMember() {
+        while reader.nextMember() {
             let index = position(ofMemberIn: schema)
             if index == nil, schema.dropsUnknown {
-                try reader.skipValue()
+                reader.skipValue()
                 replace(end..<reader.offset)
                 hasDropped = true
             } else {
@@ -95,7 +93,7 @@ struct SchemaValidator {
 
     /// Returns the property that the latest name refers to. A name is unescaped at most once.
     private func position(ofMemberIn schema: SchemaNode) -> Int? {
-        guard reader.range.contains(where: { reader.bytes[$0] == UInt8(ascii: "\\") }) else {
+        guard reader.hasEscape else {
             return schema.properties.firstIndex { reader.stringEquals($0.name) }
         }
         let name = reader.string
@@ -125,7 +123,7 @@ struct SchemaValidator {
 
     private mutating func checkArray(_ schema: SchemaNode) throws(SchemaViolation) {
         var count = 0
-        while try reader.nextElement() {
+        while reader.nextElement() {
             guard count < schema.maxItems else {
                 throw Self.violation("the array has more than \(schema.maxItems) items (maxItems)")
             }
@@ -165,8 +163,8 @@ struct SchemaValidator {
         var content = text.bytes
         if text.hasEscapes {
             let quote = [UInt8(ascii: "\"")]
-            var reader = try SchemaReader(quote + content + quote, maxDepth: 0)
-            _ = try reader.nextValue()
+            var reader = try JSONReader(document: quote + content + quote, maxDepth: 0)
+            _ = reader.nextValue()
             content = reader.string[...]
         }
         for case .string(let constant) in constants where constant.elementsEqual(content) { return }

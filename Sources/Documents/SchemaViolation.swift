@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// The reason why a document or an edit was rejected, or why a text is not a supported schema.
 package struct SchemaViolation: Error, Hashable, Sendable {
     package enum Kind: String, Sendable {

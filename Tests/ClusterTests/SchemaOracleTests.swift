@@ -12,10 +12,8 @@ struct SchemaOracleTests {
         .appendingPathComponent("../../Tools/schema-cases.py").standardized.path
 
     private static func value(_ json: [UInt8]) throws -> SchemaConstant {
-        var reader = try SchemaReader(json, maxDepth: 32)
-        let value = try SchemaConstant(try reader.nextValue(), from: &reader)
-        try reader.finish()
-        return value
+        var reader = try JSONReader(document: json, maxDepth: 32)
+        return try SchemaConstant(reader.nextValue(), from: &reader)
     }
 
     @Test(

@@ -18,7 +18,7 @@ enum DocumentTarget: FuzzTarget {
                 _ = extractor.forEachValue(inString: document) { _ = RecordTime($0)?.wall }
             }
             let object = (try? JSONProjection(query))?.object(of: document, isFields: input.has(2))
-            // An unpaired surrogate is copied, which JSON allows but the tokenizer rejects.
+            // An unpaired surrogate is copied, which JSON allows but the strict reader rejects.
             guard let object, !String(decoding: object, as: UTF8.self).lowercased().contains("\\ud")
             else { return }
             SerializerTarget.requireJSON(object)

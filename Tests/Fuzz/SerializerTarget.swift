@@ -1,7 +1,6 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineDocuments
-import GrepvineJSON
 import GrepvineSearch
 
 /// Transcodes the first part. A document must be one line of valid JSON within the limit.
@@ -30,20 +29,10 @@ enum SerializerTarget: FuzzTarget {
     }
 
     static func requireJSON(_ json: [UInt8]) {
-        var tokenizer = JSONTokenizer(json, maxDepth: 4096)
         do {
-            try skipValue(&tokenizer)
-            try tokenizer.finish()
+            _ = try JSONReader(json, maxDepth: 4096)
         } catch {
             fatalError("invalid JSON: \(error)")
-        }
-    }
-
-    private static func skipValue(_ tokenizer: inout JSONTokenizer) throws {
-        switch try tokenizer.nextValue() {
-        case .array: while try tokenizer.nextElement() { try skipValue(&tokenizer) }
-        case .object: while try tokenizer.nextMember() { try skipValue(&tokenizer) }
-        default: break
         }
     }
 

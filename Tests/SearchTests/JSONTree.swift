@@ -1,10 +1,9 @@
 import GrepvineDistCore
 import GrepvineDocuments
-import GrepvineJSON
 
 @testable import GrepvineSearch
 
-/// An oracle for JSON filters, which builds a tree with `JSONTokenizer` and selects lists of
+/// An oracle for JSON filters, which builds a tree with a parser of its own and selects lists of
 /// values. It shares only the parser of paths with the code under test.
 enum JSONTree {
     case object([(name: [UInt8], value: JSONTree)])
@@ -12,35 +11,91 @@ enum JSONTree {
     case scalar(JSONScalar)
 
     init?(_ text: [UInt8]) {
-        var tokenizer = JSONTokenizer(text, maxDepth: 256, options: .loneSurrogates)
-        do {
-            self = try Self.read(&tokenizer, text)
-            try tokenizer.finish()
-        } catch {
-            return nil
-        }
+        var parser = Parser(rest: text[...])
+        guard let tree = parser.value(maxDepth: 256) else { return nil }
+        parser.skipWhitespace()
+        guard parser.rest.isEmpty else { return nil }
+        self = tree
     }
 
-    private static func read(_ tokenizer: inout JSONTokenizer, _ text: [UInt8]) throws(JSONError)
-        -> JSONTree
-    {
-        switch try tokenizer.nextValue() {
-        case .object:
-            var members: [(name: [UInt8], value: JSONTree)] = []
-            while try tokenizer.nextMember() {
-                let name = tokenizer.string
-                members.append((name, try read(&tokenizer, text)))
-            }
-            return .object(members)
-        case .array:
-            var elements: [JSONTree] = []
-            while try tokenizer.nextElement() { elements.append(try read(&tokenizer, text)) }
-            return .array(elements)
-        case .string: return .scalar(.text(tokenizer.string))
-        case .number: return .scalar(.number(JSONNumber(text[tokenizer.range])))
-        case .bool(let value): return .scalar(.bool(value))
-        case .null: return .scalar(.null)
+    private struct Parser {
+        var rest: ArraySlice<UInt8>
+
+        mutating func skipWhitespace() { rest = rest.drop { [9, 10, 13, 32].contains($0) } }
+
+        mutating func take(_ text: String) -> Bool {
+            guard rest.starts(with: text.utf8) else { return false }
+            rest.removeFirst(text.utf8.count)
+            return true
         }
+
+        mutating func token(_ text: String) -> Bool {
+            skipWhitespace()
+            return take(text)
+        }
+
+        mutating func value(maxDepth: Int) -> JSONTree? {
+            if token("\"") { return string().map { .scalar(.text($0)) } }
+            if take("null") { return .scalar(.null) }
+            if take("true") { return .scalar(.bool(true)) }
+            if take("false") { return .scalar(.bool(false)) }
+            let isObject = take("{")
+            guard isObject || take("[") else { return number() }
+            guard maxDepth > 0 else { return nil }
+            var items: [(name: [UInt8], value: JSONTree)] = []
+            while !token(isObject ? "}" : "]") {
+                guard items.isEmpty || token(","), !isObject || token("\""),
+                    let name = isObject ? string() : [], !isObject || token(":"),
+                    let value = value(maxDepth: maxDepth - 1)
+                else { return nil }
+                items.append((name, value))
+            }
+            return isObject ? .object(items) : .array(items.map(\.value))
+        }
+
+        mutating func number() -> JSONTree? {
+            let start = rest
+            _ = take("-")
+            guard take("0") || digits(), !take(".") || digits() else { return nil }
+            if take("e") || take("E") {
+                _ = take("+") || take("-")
+                guard digits() else { return nil }
+            }
+            return .scalar(.number(JSONNumber(start[..<rest.startIndex])))
+        }
+
+        mutating func digits() -> Bool {
+            let count = rest.prefix { (48...57).contains($0) }.count
+            rest.removeFirst(count)
+            return count > 0
+        }
+
+        /// Reads the rest of a string. An unpaired surrogate becomes U+FFFD.
+        mutating func string() -> [UInt8]? {
+            var content: [UInt8] = []
+            while let byte = rest.first, byte >= 32 {
+                var units: [UInt16] = []
+                while byte == 92, take("\\u") {
+                    let digits = rest.prefix(4).compactMap(hexDigit)
+                    guard digits.count == 4 else { return nil }
+                    units.append(digits.reduce(0) { $0 << 4 | UInt16($1) })
+                    rest.removeFirst(4)
+                }
+                guard units.isEmpty else {
+                    content += String(decoding: units, as: UTF16.self).utf8
+                    continue
+                }
+                rest.removeFirst()
+                if byte == 34 { return content }
+                guard let next = byte == 92 ? rest.popFirst().flatMap({ Self.escapes[$0] }) : byte
+                else { return nil }
+                content.append(next)
+            }
+            return nil
+        }
+
+        static let escapes = Dictionary(
+            uniqueKeysWithValues: zip(#""\/bfnrt"#.utf8, "\"\\/\u{8}\u{c}\n\r\t".utf8))
     }
 
     /// Evaluates an expression that the fast path supports.

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import Testing
 
+@testable import GrepvineDocuments
 @testable import GrepvineJSON
 @testable import GrepvineTransport
 @testable import NodeTestSupport
@@ -44,7 +45,7 @@ struct JSONTests {
             ("\"\\x\"", 3, "invalid escape sequence"),
             ("\"\\u12\"", 5, "expected four hexadecimal"),
             ("\"\\ud800\"", 7, "unpaired UTF-16 surrogate"),
-            ("\"\\ud800\\u0041\"", 13, "unpaired UTF-16 surrogate"),
+            ("\"\\ud800\\u0041\"", 7, "unpaired UTF-16 surrogate"),
             ("\"\\udc00\"", 7, "unpaired UTF-16 surrogate"), ("1 1", 2, "unexpected characters"),
         ])
     func errors(_ text: String, _ offset: Int, _ reason: String) {

@@ -16,7 +16,7 @@ package struct JSONEditor {
     /// The limit on the values that a path selects, and on the members that one pass merges.
     static let maxValues = 250_000
 
-    private var reader: SchemaReader
+    private var reader: JSONReader
     /// The edits that have not been reached, by the offset at which their value starts.
     private var edits: ArraySlice<(key: Int, value: Edit)>
     private let maxSize: Int
@@ -38,7 +38,7 @@ package struct JSONEditor {
         throws(SchemaViolation) -> (text: [UInt8], count: Int)
     {
         var editor = Self(
-            reader: try SchemaReader(text, maxDepth: DocumentSchema.maxDocumentDepth),
+            reader: try JSONReader(document: text, maxDepth: DocumentSchema.maxDocumentDepth),
             edits: edits.sorted { $0.key < $1.key }[...], maxSize: maxSize)
         var second = editor
         try editor.editRoot()
@@ -52,15 +52,14 @@ package struct JSONEditor {
     private mutating func editRoot() throws(SchemaViolation) {
         let stays = try editValue()
         precondition(stays, "the root cannot be removed")
-        try reader.finish()
-        try cut(reader.offset..<reader.offset)
+        try cut(reader.bytes.count..<reader.bytes.count)
     }
 
     /// Reads the next value, and returns whether it stays.
     private mutating func editValue() throws(SchemaViolation) -> Bool {
         let start = reader.valueStart
         while let next = edits.first, next.key < start { edits.removeFirst() }
-        guard let (offset, edit) = edits.first else { return try skipValue(keeping: true) }
+        guard let (offset, edit) = edits.first else { return skipValue(keeping: true) }
         guard offset == start else {
             let removesMembers = if case .remove = edit { reader.isAtObject } else { false }
             try editItems { (editor) throws(SchemaViolation) in
@@ -70,14 +69,14 @@ package struct JSONEditor {
         }
         editCount += 1
         switch edit {
-        case .remove: return try skipValue(keeping: false)
+        case .remove: return skipValue(keeping: false)
         case .merge(let patch): try merge(patch)
         case .replace(let value):
-            try cut(try reader.readValue())
+            try cut(reader.skipValue())
             try write(value)
         case .insert(let name, let value):
             let (end, isEmpty) = try editItems { (editor) throws(SchemaViolation) in
-                try editor.skipValue(keeping: true)
+                editor.skipValue(keeping: true)
             }
             try cut(end..<end)
             let quoted = JSONWriter.quoted(String(decoding: name, as: UTF8.self))
@@ -90,15 +89,15 @@ package struct JSONEditor {
     private mutating func editMember(of object: Int) throws(SchemaViolation) -> Bool {
         let (name, offset) = (reader.string, reader.offset)
         if let last = removedNames[object]?[name], offset < last {
-            return try skipValue(keeping: false)
+            return skipValue(keeping: false)
         }
         let stays = try editValue()
         if !stays { removedNames[object, default: [:]][name] = offset }
         return stays
     }
 
-    private mutating func skipValue(keeping stays: Bool) throws(SchemaViolation) -> Bool {
-        try reader.skipValue()
+    private mutating func skipValue(keeping stays: Bool) -> Bool {
+        reader.skipValue()
         return stays
     }
 
@@ -110,12 +109,12 @@ package struct JSONEditor {
     private mutating func editItems(_ keeps: (inout Self) throws(SchemaViolation) -> Bool)
         throws(SchemaViolation) -> (end: Int, isEmpty: Bool)
     {
-        let token = try reader.nextValue()
+        let token = reader.nextValue()
         var (end, isEmpty) = (reader.offset, true)
         guard token == .object || token == .array else { return (end, isEmpty) }
         // A removed item takes the comma before it along, but the first takes the one after it.
         var removedFirst: Int?
-        while try token == .object ? reader.nextMember() : reader.nextElement() {
+        while token == .object ? reader.nextMember() : reader.nextElement() {
             let start = token == .object ? reader.range.lowerBound : reader.offset
             if let first = removedFirst.take() { try cut(first..<start) }
             if try keeps(&self) {
@@ -134,7 +133,7 @@ package struct JSONEditor {
     /// Applies a patch to the next value (RFC 7396 §2).
     private mutating func merge(_ patch: MergePatch) throws(SchemaViolation) {
         guard patch.replacement == nil, reader.isAtObject else {
-            try cut(try reader.readValue())
+            try cut(reader.skipValue())
             return try write(patch)
         }
         var found: Set<Int> = []
@@ -144,7 +143,7 @@ package struct JSONEditor {
             }
             found.insert(position)
             let member = patch.members[position].patch
-            guard !member.isNull else { return try editor.skipValue(keeping: false) }
+            guard !member.isNull else { return editor.skipValue(keeping: false) }
             try editor.merge(member)
             return true
         }

@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// A JSON merge patch (RFC 7396). Names and values keep their spelling.
 package struct MergePatch {
     /// The value that replaces the target; nil if the patch is an object.
@@ -12,20 +10,19 @@ package struct MergePatch {
     var isNull: Bool { replacement?.first == UInt8(ascii: "n") }
 
     package init(_ text: [UInt8]) throws(SchemaViolation) {
-        var reader = try SchemaReader(text, maxDepth: DocumentSchema.maxDocumentDepth)
+        var reader = try JSONReader(document: text, maxDepth: DocumentSchema.maxDocumentDepth)
         var count = 0
         try self.init(from: &reader, count: &count)
-        try reader.finish()
     }
 
-    private init(from reader: inout SchemaReader, count: inout Int) throws(SchemaViolation) {
+    private init(from reader: inout JSONReader, count: inout Int) throws(SchemaViolation) {
         guard reader.isAtObject else {
-            let range = try reader.readValue()
+            let range = reader.skipValue()
             replacement = reader.bytes[range]
             return
         }
-        _ = try reader.nextValue()
-        while try reader.nextMember() {
+        _ = reader.nextValue()
+        while reader.nextMember() {
             count += 1
             guard count <= JSONEditor.maxValues else { throw Self.tooLarge }
             let (name, quoted) = (reader.string, reader.token)

@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// The values of one serialised document. Values refer to each other by index, so they can be
 /// shared or cyclic, and releasing them needs no recursion.
 struct ValueGraph {
@@ -105,10 +103,7 @@ extension ValueGraph.Value {
 
     /// Returns a number that is given as text, with all its digits if JSON allows the spelling.
     static func number(_ text: String) throws(TranscodingError) -> Self {
-        var tokenizer = JSONTokenizer(Array(text.utf8), maxDepth: 1)
-        if (try? tokenizer.nextValue()) == .number, tokenizer.range.count == text.utf8.count {
-            return literal(text)
-        }
+        if JSONNumber(validating: Array(text.utf8)) != nil { return literal(text) }
         return float(try required(Double(text)))
     }
 

@@ -1,3 +1,4 @@
+import GrepvineDocuments
 import GrepvineJSON
 import GrepvineTransport
 
@@ -95,13 +96,12 @@ struct MCPMessage {
     /// Returns the ID of a request that is JSON, but has content that the decoder refuses, such as
     /// an unpaired surrogate. A client cannot match an error without the ID to its request.
     private static func id(ofRefused bytes: [UInt8]) throws(JSONError) -> JSONValue? {
-        var json = JSONTokenizer(bytes, maxDepth: 256, options: .loneSurrogates)
-        guard try json.nextValue() == .object else { return nil }
-        while try json.nextMember() {
-            let isID = json.string.elementsEqual("id".utf8)
-            let token = try json.skipValue()
-            guard isID, token == .string || token == .number else { continue }
-            let id = try JSONValue(decoding: bytes[json.range])
+        var json = try JSONReader(bytes, maxDepth: 256, allowsLoneSurrogates: true)
+        guard json.nextValue() == .object else { return nil }
+        while json.nextMember() {
+            let (name, value) = (json.string, json.skipValue())
+            guard name.elementsEqual("id".utf8) else { continue }
+            let id = try JSONValue(decoding: bytes[value])
             return isValid(id: id) ? id : nil
         }
         return nil
@@ -113,16 +113,6 @@ struct MCPMessage {
             return number == number.rounded() && abs(number) < 0x1p53
         }
         return id.string != nil
-    }
-}
-
-extension JSONTokenizer {
-    /// Moves past a value, and returns its first token.
-    fileprivate mutating func skipValue() throws(JSONError) -> Token {
-        let token = try nextValue()
-        if token == .object { while try nextMember() { _ = try skipValue() } }
-        if token == .array { while try nextElement() { _ = try skipValue() } }
-        return token
     }
 }
 

@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineJSON
 import GrepvineServer
 import GrepvineTools

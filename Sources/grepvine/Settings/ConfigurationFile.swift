@@ -1,3 +1,4 @@
+import GrepvineDocuments
 import GrepvineJSON
 import GrepvineTools
 
@@ -12,7 +13,7 @@ struct ConfigurationFile {
         self.path = path
         let root: JSONValue
         do throws(JSONError) {
-            root = try JSONValue(decoding: bytes, options: [.comments, .trailingCommas])
+            root = try JSONValue(decoding: Self.withoutExtensions(bytes))
         } catch {
             let line = bytes.prefix(error.offset).count { $0 == UInt8(ascii: "\n") } + 1
             throw CommandError("\(path): line \(line): invalid JSON: \(error.reason)")
@@ -68,6 +69,36 @@ struct ConfigurationFile {
         default:
             guard let text = value.scalar else { throw CommandError("\(key): null is not allowed") }
             entries.append((key, text))
+        }
+    }
+
+    /// Overwrites comments and trailing commas with spaces, so that errors keep their positions.
+    static func withoutExtensions(_ file: [UInt8]) -> [UInt8] {
+        var (text, index, isInString) = (file, 0, false)
+        // The last byte of the latest token, and the position of a comma that follows a value.
+        var (previous, comma) = ("[" as Unicode.Scalar, Int?.none)
+        while index < text.count {
+            let character = Unicode.Scalar(text[index])
+            if !isInString, let end = endOfComment(at: index, in: file) {
+                for position in index..<end { text[position] = 0x20 }
+            } else if character > " " {
+                if character == "\"" { isInString.toggle() }
+                if character == "\\" { index += 1 }
+                if let comma, character == "]" || character == "}" { text[comma] = 0x20 }
+                let followsValue = !isInString && !"[{,:".unicodeScalars.contains(previous)
+                (previous, comma) = (character, character == "," && followsValue ? index : nil)
+            }
+            index += 1
+        }
+        return text
+    }
+
+    private static func endOfComment(at start: Int, in file: [UInt8]) -> Int? {
+        let rest = file[start...]
+        if rest.starts(with: "//".utf8) { return rest.firstIndex(of: 0x0a) ?? rest.endIndex }
+        guard rest.starts(with: "/*".utf8) else { return nil }
+        return rest.indices.dropFirst(2).first { rest[$0...].starts(with: "*/".utf8) }.map {
+            $0 + 2
         }
     }
 }

@@ -1,3 +1,4 @@
+import GrepvineDocuments
 import GrepvineJSON
 import GrepvineTools
 

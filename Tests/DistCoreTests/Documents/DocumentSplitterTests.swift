@@ -101,8 +101,10 @@ struct DocumentSplitterTests {
         }
     }
 
-    @Test("the fast path accepts only what the general path accepts, and finds the same key", .long)
-    func pathsAgree() {
+    @Test(
+        "the scanner accepts a damaged document, and finds its key, as a reader of all values does",
+        .long)
+    func agreesWithReader() {
         let samples = [
             #"{"a":[1,-2.5e+3,{"b":null,"id":[]},{}],"id":"k","c":"x\"\u00e9\\ long text"}"#,
             #"{ "id" : -10 , "t" : [ true , false , [ 0 ] ] }"#,
@@ -119,13 +121,28 @@ struct DocumentSplitterTests {
             }
             var batch = IngestBatch(prefix: [], keys: .field(Array("id".utf8)))
             batch.documents.append(text, line: 1, ordinal: 0)
-            var (fast, general) = (IngestScanner(batch), IngestScanner(batch))
-            guard fast.scanOnFastPath(text.indices) else { continue }
-            accepted += 1
-            let isValid = (try? general.scanOnGeneralPath(batch.documents.entries[0])) != nil
-            #expect(isValid && general.key == fast.key, "\(String(decoding: text, as: UTF8.self))")
+            var scanner = IngestScanner(batch)
+            let key = (try? scanner.scan(batch.documents.entries[0])).map { scanner.key }
+            if key != nil { accepted += 1 }
+            #expect(key == Self.id(in: text), "\(String(decoding: text, as: UTF8.self))")
         }
         #expect((4000..<9000).contains(accepted))
+    }
+
+    private static func id(in text: [UInt8]) -> [UInt8]? {
+        guard var reader = try? JSONReader(text, maxDepth: 9, allowsLoneSurrogates: true),
+            reader.nextValue() == .object
+        else { return nil }
+        var id: [UInt8] = []
+        while reader.nextMember() {
+            var value = reader
+            reader.skipValue()
+            guard value.string == Array("id".utf8) else { continue }
+            let token = value.nextValue()
+            let isInteger = token == .number && !value.token.contains { ".eE".utf8.contains($0) }
+            id = token == .string ? value.string : isInteger ? Array(value.token) : []
+        }
+        return id.isEmpty ? nil : id
     }
 
     @Test("a result keeps the errors of the lowest lines, and shortens their reasons")

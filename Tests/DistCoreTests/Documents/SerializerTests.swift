@@ -137,19 +137,9 @@ struct SerializerTests {
                 guard case .document(let json, _, _) = transcode(bytes) else { continue }
                 documents += 1
                 #expect(String(validating: json, as: UTF8.self) != nil)
-                var tokenizer = JSONTokenizer(json, maxDepth: 256)
-                try skipValue(&tokenizer)
-                try tokenizer.finish()
+                _ = try JSONReader(json, maxDepth: 256)
             }
         }
         #expect(documents > 300)
-    }
-
-    private func skipValue(_ tokenizer: inout JSONTokenizer) throws {
-        switch try tokenizer.nextValue() {
-        case .array: while try tokenizer.nextElement() { try skipValue(&tokenizer) }
-        case .object: while try tokenizer.nextMember() { try skipValue(&tokenizer) }
-        default: break
-        }
     }
 }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineJSON
 import GrepvineTransport
 import TestSupport
