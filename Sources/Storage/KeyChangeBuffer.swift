@@ -104,6 +104,11 @@ package struct KeyChangeBuffer {
     }
 
     package mutating func take() -> Batch {
+        invariant(
+            batch.changes.count <= Self.maxChanges
+                && (batch.droppedCount == 0 || !batch.incomplete.isEmpty), rule: "I1",
+            "a batch of \(batch.changes.count) changes is bounded, and reports those that it drops"
+        )
         defer { (batch, hasBatch) = (Batch(), false) }
         return batch
     }

@@ -18,3 +18,14 @@ package enum MergeOutcome: Hashable, Sendable {
     /// The store is out of memory or disk space; nothing was written.
     case overloaded
 }
+
+/// The result of scrubbing one partition.
+package struct ScrubOutcome: Hashable, Sendable {
+    package var records = 0
+    /// Whether the incrementally maintained digest or counters disagreed with the records and were
+    /// corrected.
+    package var isMiscounted = false
+    /// The number of records that failed validation. Those with a usable header are removed, so
+    /// that anti-entropy restores them from the other replicas.
+    package var corrupt = 0
+}

@@ -1,4 +1,4 @@
-import CLinux
+import GrepvineCompression
 package import GrepvineDistCore
 
 /// A node's log-structured record store: versioned records in append-only segments, located through
@@ -8,29 +8,33 @@ package import GrepvineDistCore
 /// single-key call costs at most its own record, one index page and a proportional amount of
 /// compaction.
 ///
+/// Everything that changes the store is in this file. Extensions in other files only read it.
+///
 /// `@unchecked Sendable`: the store is the sole owner of its memory and is noncopyable.
 package struct RecordStore: ~Copyable, @unchecked Sendable {
-    package internal(set) var configuration: StoreConfiguration
-    var index: KeyIndex
-    var segments: SegmentTable
-    var counters = RecordCounters()
-    var compactor = CompactionState()
-    var fullCompaction = FullCompaction()
-    var compressor = CompressionState()
-    var dictionaries = DictionaryTable()
-    let decompressor = RecordDecompressor()
-    var expiryScan = ExpiryScan()
-    var evictor: EvictionScanState
-    var versionHistory = SupersededVersions()
-    var chunkDirectory = ChunkDirectory()
+    package private(set) var configuration: StoreConfiguration
+    private(set) var index: KeyIndex
+    private(set) var segments: SegmentTable
+    private(set) var counters = RecordCounters()
+    private(set) var compactor = CompactionState()
+    private var fullCompaction = FullCompaction()
+    private var compressor = CompressionState()
+    private(set) var dictionaries = DictionaryTable()
+    private let decompressor = RecordDecompressor()
+    private var expiryScan = ExpiryScan()
+    private(set) var evictor: EvictionScanState
+    private var versionHistory = SupersededVersions()
+    /// The latest wall-clock time passed to the store, used to detect expired values.
+    private var now = GrepvineTime(milliseconds: .min)
     /// The keys of the stored commit records and their parts.
-    package internal(set) var commitRecords: Set<GrepvineKey> = []
-    package internal(set) var collections = CollectionRegistry()
+    package private(set) var commitRecords: Set<GrepvineKey> = []
+    package private(set) var collections = CollectionRegistry()
+    /// The store only appends to this buffer. Its listeners set its filters and empty it.
     package var keyChanges = KeyChangeBuffer()
     /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
-    var corruptOnDisk: [Partition] = []
+    private var corruptOnDisk: [Partition] = []
     /// The number of writes rejected at the memory limit, counting each retry.
-    package internal(set) var rejectedMerges: UInt64 = 0
+    package private(set) var rejectedMerges: UInt64 = 0
 
     package init(configuration: StoreConfiguration) {
         self.configuration = configuration
@@ -113,19 +117,13 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// Returns the untouched huge page that appends will reach next, so that it can be prefaulted.
     /// Each page is returned once.
     package mutating func takeUpcomingPage() -> HugePageToPrefault? {
-        segments.usesHugePages ? segments.upcoming.take() : nil
+        segments.takeUpcomingPage()
     }
 
     /// Chooses the size of the memory pages that appends touch from now on. Zeroing a huge page
     /// stalls a request for milliseconds, which matters while the store grows fast. When huge pages
     /// are allowed again, the kernel merges the small ones in the background.
-    package mutating func use(hugePages: Bool) {
-        guard hugePages != segments.usesHugePages else { return }
-        (segments.usesHugePages, segments.upcoming) = (hugePages, nil)
-        for state in segments.states where hugePages ? !state.isCold : state.isOpen {
-            state.segment?.use(hugePages: hugePages)
-        }
-    }
+    package mutating func use(hugePages: Bool) { segments.use(hugePages: hugePages) }
 
     package var statistics: StoreStatistics {
         var compression = dictionaries.statistics
@@ -134,12 +132,15 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             liveKeys: liveKeys, tombstones: counters.totals.tombstones,
             tombstoneBytes: counters.totals.tombstoneBytes,
             expiringKeys: counters.totals.expiring - counters.totals.expiringInternalValues,
-            segments: segments.count, liveBytes: liveBytes, deadBytes: segments.deadBytes,
+            segments: segments.totals.count, liveBytes: liveBytes,
+            deadBytes: segments.totals.deadBytes,
             indexBytes: index.bytes, allocatedBytes: allocatedBytes,
             copiedBytes: compactor.copiedBytes, expiredKeys: expiryScan.expired,
-            searchIndexBytes: segments.searchIndexBytes, searchIndexedBytes: segments.indexedBytes,
+            searchIndexBytes: segments.totals.searchIndexBytes,
+            searchIndexedBytes: segments.totals.indexedBytes,
             evictions: evictor.counts,
-            coldBytes: segments.cold.bytes - segments.cold.dead, bytesPerKey: bytesPerKey,
+            coldBytes: segments.totals.coldBytes - segments.totals.coldDeadBytes,
+            bytesPerKey: bytesPerKey,
             compression: compression)
     }
 
@@ -147,17 +148,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         let totals = counters.totals
         guard totals.values > 0 else { return 0 }
         return (liveBytes - totals.tombstoneBytes) / totals.values + index.pageBytes / index.count
-    }
-
-    var liveBytes: Int { segments.usedBytes - segments.deadBytes }
-    var allocatedBytes: Int {
-        segments.mappedBytes + segments.bitmapBytes + segments.searchIndexBytes + tableBytes
-    }
-    /// The part of the capacity that is not available for records.
-    var indexBytes: Int { tableBytes + searchIndexBudget() }
-    var tableBytes: Int {
-        index.bytes + evictor.history.bytes + evictor.ghosts.bytes
-            + dictionaries.statistics.dictionaryBytes
     }
 
     /// Returns a point-in-time snapshot for other threads to read. Each key appears once, in no
@@ -174,7 +164,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         index.removeAll()
         segments.removeAll()
         counters.removeAll()
-        (chunkDirectory, commitRecords) = (ChunkDirectory(), [])
+        commitRecords = []
         collections.removeAll()
         compactor.reset()
         for file in dictionaries.files { segments.discard(file) }
@@ -221,7 +211,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         _ admission: WriteAdmission
     ) -> MergeOutcome {
         if mayLackRoom(for: source.size) {
-            let isTransfer = isCopy && !evictor.isDecider[hash.tableNumber]
+            let isTransfer = isCopy && !evictor.decides(hash)
             makeRoom(toWrite: source.size, isTransfer: isTransfer) { store in
                 guard let stored = store.find(source.key, hash) else { return 0 }
                 return stored.version < source.version ? stored.footprint : nil
@@ -258,7 +248,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             }
             overwrite(slot, stored, with: source)
             if mayHaveBeenEvicted, source.kind == .value { clearEviction(of: source.key, hash) }
-            expiryScan.appended += size
+            expiryScan.didWrite(size)
             return .accepted
         }
         guard let address = allocate(for: source, replacing: stored, admission) else {
@@ -271,14 +261,14 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         if mayHaveBeenEvicted, source.kind == .value {
             clearEviction(of: source.key, hash)
         }
-        expiryScan.appended += size
+        expiryScan.didWrite(size)
         compactInProportion(to: size)
         return .accepted
     }
 
     /// Writes a record to space that was allocated for it, and makes it the key's newest record.
     @inline(__always)
-    mutating func write(
+    private mutating func write(
         _ source: RecordWriter.Source, _ hash: KeyHash, at address: RecordAddress,
         replacing stored: RecordView?, in slot: UnsafeMutablePointer<UInt64>?
     ) {
@@ -291,6 +281,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             versionHistory.insert(versionOf: stored)
             replace(slot, stored, by: address)
         } else {
+            costlyInvariant(
+                evictionLimit(source, hash, isCopy: true) == nil, rule: "E1",
+                "version \(source.version) does not return after its eviction")
             index.insert(hash, address, segments.bases)
             if configuration.evicts, source.kind == .value, startsAsRead(source, hash) {
                 index.slot(at: address, hash)?.markAsRead()
@@ -337,7 +330,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     /// Points a slot at the key's new record and marks the old record dead.
-    mutating func replace(
+    private mutating func replace(
         _ slot: UnsafeMutablePointer<UInt64>, _ record: RecordView, by address: RecordAddress
     ) {
         let old = RecordAddress(slot: slot.pointee)
@@ -346,7 +339,15 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     /// Updates the partition digest and counters for a new record, in O(1).
-    mutating func addToCounters(_ source: RecordWriter.Source, replacing stored: RecordView?) {
+    private mutating func addToCounters(
+        _ source: RecordWriter.Source, replacing stored: RecordView?
+    ) {
+        costlyInvariant(
+            stored.map {
+                $0.version < source.version
+                    || $0.version == source.version && source.isLaterEviction(than: $0)
+            } ?? true,
+            rule: "V2", "version \(source.version) replaces only a lower one")
         counters.addToDigest(source, replacing: stored)
         if let stored {
             if source.hasSameCounters(stored) { return }
@@ -354,45 +355,41 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         }
         counters.add(source)
         guard source.kind != .tombstone else { return }
-        if source.contentType.isChunked { didStoreRoot(source.key, replacing: stored) }
-        if source.contentType.isCollection { collections.add(source.key, source.contentType) }
-        if source.contentType.isChunk { chunkDirectory.insert(Array(source.key)) }
+        if source.contentType.isCollection || source.contentType.isChunk {
+            collections.add(
+                source.key, source.contentType, replacing: stored, hasEvicted: hasEvicted)
+        }
         if source.contentType == .commit { commitRecords.insert(GrepvineKey(Array(source.key))) }
     }
 
-    mutating func removeFromCounters(_ record: RecordView, _ partition: Int) {
+    private mutating func removeFromCounters(_ record: RecordView, _ partition: Int) {
         counters.remove(record, in: partition)
         guard !record.isTombstone else { return }
         if record.isCompressed { dictionaries.count(record, by: -1) }
-        if record.contentType.isChunked {
-            chunkDirectory.changed.append(GrepvineKey(Array(record.key)))
-        }
-        if record.contentType.isCollection { collections.remove(record.key, record.contentType) }
-        if record.contentType.isChunk, let collection = chunkDirectory.remove(Array(record.key)) {
-            collections.removeChunk(of: collection)
+        if record.contentType.isCollection || record.contentType.isChunk {
+            collections.remove(record.key, record.contentType)
         }
         if record.contentType == .commit { commitRecords.remove(GrepvineKey(Array(record.key))) }
     }
 
     /// The number of stored chunks: sections of large collections, each under an `InternalKey`.
-    package var chunks: Int { chunkDirectory.count }
+    package var chunks: Int { collections.chunkCount }
 
     /// The keys of the collections of which any chunk is stored, in no particular order.
-    package var collectionsWithChunks: [GrepvineKey] { Array(chunkDirectory.names.keys) }
+    package var collectionsWithChunks: [GrepvineKey] { Array(collections.chunkNames.keys) }
 
     /// The names of a collection's stored chunks, including any that its root does not list.
     package func chunkNames(of collection: GrepvineKey) -> Set<[UInt8]> {
-        chunkDirectory.names[collection] ?? []
+        collections.chunkNames[collection] ?? []
     }
 
-    package var hasChangedCollections: Bool { !chunkDirectory.changed.isEmpty }
+    package var hasChangedCollections: Bool { !collections.changed.isEmpty }
 
     /// Returns the collections that need checking since the last call, because their root was
     /// deleted, has expired or was overwritten by a plain value, or because eviction may have taken
     /// a chunk that their root lists.
     package mutating func takeChangedCollections() -> [GrepvineKey] {
-        defer { chunkDirectory.changed = [] }
-        return chunkDirectory.changed
+        collections.takeChanged()
     }
 
     /// Like `find(_:_:)`, for callers that have no hash.
@@ -400,131 +397,36 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         key.bytes.withUnsafeBytes { find($0, hash(of: $0, partition: Partition(of: key))) }
     }
 
-    /// Notes that the root of a chunked collection has been stored.
-    private mutating func didStoreRoot(_ key: UnsafeRawBufferPointer, replacing stored: RecordView?)
-    {
-        if let stored, !stored.isTombstone, stored.contentType.isChunked {
-            // Undo `removeFromCounters`: the writer of the new root deletes the chunks it drops.
-            chunkDirectory.changed.removeLast()
-        } else if hasEvicted {
-            chunkDirectory.changed.append(GrepvineKey(Array(key)))
-        }
-    }
-
     /// The number of keys in the key index, including deleted and internal ones.
     package var recordCount: Int { index.count }
 
-    package var segmentCount: Int { segments.count }
-
-    /// Visits records in hash order, page by page, until at least `limit` have been visited or
-    /// `visit` returns false. Start with cursor 0; the result is the next cursor, or nil at the
-    /// end.
-    ///
-    /// A record that exists throughout the scan is visited exactly once, regardless of other writes
-    /// and compaction, because the cursor is a hash and hashes never change. A cursor is valid only
-    /// for this store. If `visit` returns false, it is still called for the remaining records with
-    /// the same hash.
-    package func scan(
-        from cursor: UInt64 = 0, in partition: Partition? = nil, limit: Int = .max,
-        _ visit: (RecordView) -> Bool
-    ) -> UInt64? {
-        var budget = Int.max
-        return scan(
-            from: cursor, in: partition, limit: limit, selecting: nil, budget: &budget, visit)
-    }
-
-    /// Scans like `scan(from:in:limit:_:)`, but visits and counts only the records with one of the
-    /// prefixes, if any are given. Deducts all records of the pages read from `budget`, and stops
-    /// when that is used up.
-    package func scan(
-        from cursor: UInt64, in partition: Partition?, limit: Int, selecting prefixes: KeyPrefixes?,
-        budget: inout Int, _ visit: (RecordView) -> Bool
-    ) -> UInt64? {
-        let first = UInt64(partition?.number ?? 0) << 54
-        // The exclusive end of the hash range; nil represents 2⁶⁴.
-        let end = partition.flatMap { $0.number == 1023 ? nil : first + 1 << 54 }
-        var position = max(cursor, first)
-        var seen = 0
-        while true {
-            if let end, position >= end { return nil }
-            let (page, next) = index.pageRange(at: position)
-            let entries = sortedEntries(of: page, from: position, selecting: prefixes)
-            budget -= Int(page.count)
-            var shouldContinue = true
-            for (number, entry) in entries.enumerated() {
-                if !shouldContinue, entry.hash != entries[number - 1].hash { return entry.hash }
-                shouldContinue = visit(segments.bases.record(entry.address)) && shouldContinue
-            }
-            seen += entries.count
-            guard let next, end.map({ next < $0 }) ?? true else { return nil }
-            if !shouldContinue || seen >= limit || budget <= 0 { return next }
-            position = next
-        }
-    }
-
-    private func sortedEntries(
-        of page: IndexPage, from start: UInt64, selecting prefixes: KeyPrefixes?
-    ) -> [(hash: UInt64, address: RecordAddress)] {
-        guard let slots = page.slots else { return [] }
-        var entries: [(hash: UInt64, address: RecordAddress)] = []
-        if prefixes == nil { entries.reserveCapacity(Int(page.count)) }
-        page.prefetchRecords(segments.bases)
-        for number in 0..<page.slotCount where slots[number] != 0 {
-            let address = RecordAddress(slot: slots[number])
-            let record = segments.bases.record(address)
-            guard prefixes?.matches(record.key) ?? true else { continue }
-            let hash = index.hash(of: record).bits
-            if hash >= start { entries.append((hash, address)) }
-        }
-        entries.sort { $0.hash < $1.hash }
-        return entries
-    }
-
-    /// Visits every record of a partition in no particular order, in one scan of the partition's
-    /// index.
-    package func forEachRecord(in partition: Partition, _ visit: (RecordView) -> Void) {
-        index.forEachSlot(in: partition, prefetchingFrom: segments.bases) {
-            visit(segments.bases.record(RecordAddress(slot: $0.pointee)))
-        }
-    }
-
-    /// Appends an entry for each record of a partition with a timestamp up to `limit`, and returns
-    /// the digest of those records.
-    package func entries(
-        of partition: Partition, upTo limit: HybridTimestamp, salt: UInt64,
-        into entries: inout [AntiEntropyEntry]
-    ) -> PartitionDigest {
-        var digest = PartitionDigest.empty
-        entries.reserveCapacity(entries.count + keys(in: partition))
-        forEachRecord(in: partition) { record in
-            let version = record.version
-            guard version.clock <= limit else { return }
-            let fingerprint = PartitionDigest.fingerprint(key: record.key.bytes, version: version)
-            digest.add(fingerprint)
-            entries.append(
-                AntiEntropyEntry(
-                    name: SketchEntryHasher.of(fingerprint, salt: salt), clock: version.clock,
-                    hash: index.hash(of: record)))
-        }
-        return digest
-    }
-
-    /// Returns the record that an entry describes; nil if it has been replaced or removed.
-    package func find(_ entry: AntiEntropyEntry, salt: UInt64) -> RecordView? {
-        let slot = index.firstSlot(of: entry.hash) { address in
-            let record = segments.bases.record(address)
-            guard record.clock == entry.clock else { return false }
-            let name = SketchEntryHasher.of(
-                key: record.key.bytes, version: record.version, salt: salt)
-            return name == entry.name
-        }
-        return slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
-    }
+    package var segmentCount: Int { segments.totals.count }
 
     /// Returns the number of keys in a partition, including tombstones.
     package func keys(in partition: Partition) -> Int {
         let state = counters[partition]
         return state.values + state.tombstones
+    }
+
+    /// Updates each segment's activity counters. Call about ten times per second.
+    package mutating func tickIndexing() {
+        compactor.tick()
+        segments.tickIndexing()
+    }
+
+    /// Attaches a finished index to its segment. Returns false if the segment was freed or the
+    /// index does not fit into memory.
+    package mutating func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool
+    {
+        guard segments.states.indices.contains(job.number),
+            segments.number(job.number, ifSerialIs: job.serial) != 0
+        else { return false }
+        guard hasMemory(forIndexOf: index.footprint, segments.states[job.number]) else {
+            segments.discard(index, of: job.number)
+            return false
+        }
+        segments.attach(index, to: job.number)
+        return true
     }
 
     /// Verifies the checksums of a partition's records, recomputes its digest and counters, and
@@ -539,6 +441,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             recomputed.add(record.isTombstone, record.expiryMilliseconds, record.clock, record.size)
         }
         outcome.isMiscounted = !recomputed.agrees(with: counters[partition])
+        costlyInvariant(
+            !outcome.isMiscounted || outcome.corrupt > 0, rule: "A3",
+            "only corrupt records make the counters of \(partition) differ from a recount")
         if outcome.isMiscounted { counters.correct(partition, to: recomputed) }
         return outcome
     }
@@ -567,15 +472,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             if index.slot(at: address, hash) == slot { corrupt.append((address, hash)) }
         }
         for (address, hash) in corrupt { remove(address, hash) }
-    }
-}
-
-extension StoreConfiguration {
-    /// The segment size, capped at 1/64 of the memory limit (but at least 4 KiB) so that compaction
-    /// always has several segments to work with.
-    var effectiveSegmentSize: Int {
-        guard let memoryLimit else { return segmentSize }
-        return min(segmentSize, max(4096, memoryLimit / 64))
     }
 }
 
@@ -646,7 +542,7 @@ extension RecordStore {
             && segments.prepareOverwrite(RecordAddress(slot: slot.pointee), size)
     }
 
-    mutating func overwrite(
+    private mutating func overwrite(
         _ slot: UnsafeMutablePointer<UInt64>, _ stored: RecordView, with source: RecordWriter.Source
     ) {
         let address = RecordAddress(slot: slot.pointee)
@@ -657,7 +553,7 @@ extension RecordStore {
         guard configuration.evictsOrSpills else { return }
         // The record keeps its place in the queue, although it was just written.
         slot.markAsRead()
-        if source.kind == .value { evictor.skippedSegments[address.segment] = nil }
+        if source.kind == .value { evictor.didFindCandidate(in: address.segment) }
     }
 }
 
@@ -719,7 +615,7 @@ extension RecordStore {
         for record in records {
             address = record.withSource { write($0, inBatchAt: address) }
         }
-        expiryScan.appended += size
+        expiryScan.didWrite(size)
         compactInProportion(to: size)
         return .accepted
     }
@@ -755,345 +651,1826 @@ extension RecordStore {
     }
 }
 
-extension Record {
-    func withSource<Result>(_ body: (RecordWriter.Source) -> Result) -> Result {
-        let partition = Partition(of: key)
-        return key.bytes.withUnsafeBytes { key in
-            value.withUnsafeBytes { value in
-                body(
-                    RecordWriter.Source(
-                        key: key, version: version, kind: kind, expiry: expiry,
-                        contentType: contentType, partition: partition, value: value))
-            }
-        }
-    }
-}
-
-/// The stored chunks of each large collection (docs/design/data-types.md).
-struct ChunkDirectory {
-    /// The names of the stored chunks, by the key of their collection.
-    private(set) var names: [GrepvineKey: Set<[UInt8]>] = [:]
-    /// The number of stored chunks.
-    private(set) var count = 0
-    /// The collections whose root (the record that lists the chunks) and stored chunks may have
-    /// ceased to match since the last `takeChangedCollections`.
-    var changed: [GrepvineKey] = []
-
-    mutating func insert(_ key: [UInt8]) {
-        count += 1
-        guard let (collection, name) = InternalKey.parseChunk(key) else { return }
-        names[collection, default: []].insert(name)
-    }
-
-    /// Returns the key of the chunk's collection.
-    mutating func remove(_ key: [UInt8]) -> GrepvineKey? {
-        count -= 1
-        guard let (collection, name) = InternalKey.parseChunk(key) else { return nil }
-        if let index = names.index(forKey: collection) {
-            names.values[index].remove(name)
-            if names.values[index].isEmpty { names.remove(at: index) }
-        }
-        return collection
-    }
-}
-
-/// Software prefetching that hides memory latency for a batch of keys. A lookup makes four
-/// dependent loads: the partition's index, its directory entry, a line of slots and the record.
+/// The history of replaced versions.
 extension RecordStore {
-    /// A key that is about to be accessed, and the kind of access.
-    package struct Prefetch {
-        /// The kind of access: reading the version, reading the value, or replacing the record.
-        package enum Use { case version, value, write }
-
-        package let hash: KeyHash
-        let use: Use
-
-        package init(_ hash: KeyHash, for use: Use) {
-            self.hash = hash
-            self.use = use
-        }
+    /// Starts recording replaced versions, which other replicas and coordinators may query.
+    /// Versions up to `start` may have been stored in a previous boot.
+    package mutating func enableVersionHistory(after start: HybridTimestamp) {
+        versionHistory.enable(after: start)
     }
 
-    /// Prefetches everything that a short batch will access.
-    package func prefetch(_ batch: UnsafeBufferPointer<Prefetch>) { prefetch { _ in batch } }
+    /// Whether replaced versions are recorded. False on a node that has never had peers.
+    package var hasVersionHistory: Bool { versionHistory.isEnabled }
 
-    /// Prefetches a batch of any length as it is processed; call this before each item. A lookup
-    /// makes four dependent memory loads, and each is prefetched eight items ahead of the load that
-    /// depends on it.
-    package func prefetch(_ batch: UnsafeBufferPointer<Prefetch>, before position: Int) {
-        let group = 8
-        guard position % group == 0 else { return }
-        prefetch { groupsAhead in
-            let start = min(position + groupsAhead * group, batch.count)
-            return batch.extracting((position == 0 ? 0 : start)..<min(start + group, batch.count))
-        }
+    /// Adds to the history the version of an atomic command (a read-modify-write through Paxos)
+    /// that arrived after a newer write. The command still counts as applied just before that
+    /// write, because its Paxos promise kept older writes out.
+    package mutating func recordSuperseded(_ version: GrepvineVersion) {
+        versionHistory.insert(version)
     }
 
-    /// Prefetches the four dependent loads of a key lookup, one per stage: the partition's index,
-    /// its directory entry, the slots and the record.
+    /// Records that a write may take effect without being stored here, so that `wasStored` does
+    /// not deny it.
+    package mutating func recordUncertain(_ version: GrepvineVersion) {
+        versionHistory.markUncertain(version)
+    }
+
+    /// Returns whether the version was once stored here and then replaced or removed; nil if that
+    /// is no longer known.
     ///
-    /// - Parameter items: Returns the items for a stage, numbered from 4 (first) down to 1 (last).
-    @inline(__always)
-    private func prefetch(_ items: (Int) -> UnsafeBufferPointer<Prefetch>) {
-        for item in items(4) { grepvine_prefetch(index.tables + item.hash.tableNumber) }
-        for item in items(3) { index.prefetchDirectory(item.hash) }
-        for item in items(2) { index.prefetch(item.hash) }
-        for item in items(1) {
-            if item.use == .write { counters.prefetchDigest(item.hash) }
-            guard let found = index.likelyAddress(item.hash) else { continue }
-            segments.bases.prefetchHeader(at: found)
-            if item.use != .version { grepvine_prefetch(segments.bases.pointer(found) + 111) }
-            if item.use == .write {
-                segments.prefetchDeadBit(of: found)
-            } else if item.use != .version, savedBytes > 0 {
-                // Unlike a copy, decompression waits for one cache line after the other.
-                for line in 1...3 {
-                    grepvine_prefetch(segments.bases.pointer(found) + 111 + 64 * line)
-                }
-            }
-        }
+    /// - Parameter isFromThisBoot: This node assigned the version in its current boot.
+    package func wasStored(_ version: GrepvineVersion, isFromThisBoot: Bool = false) -> Bool? {
+        versionHistory.contains(version, isFromThisBoot: isFromThisBoot)
     }
 }
 
-extension UnsafeRawBufferPointer {
-    /// Starts to load the cache line at `offset`. An offset outside the buffer is harmless.
-    @inline(__always)
-    package func prefetch(at offset: Int) {
-        if let baseAddress { grepvine_prefetch(baseAddress + offset) }
-    }
-}
-
-extension KeyIndex {
-    /// Returns the page that covers the hash `bits`, and the first hash after that page (nil at the
-    /// end of the hash space).
-    func pageRange(at bits: UInt64) -> (page: IndexPage, next: UInt64?) {
-        let page = page(KeyHash(bits: bits))
-        let span: UInt64 = 1 << (54 - UInt64(page.depth))
-        let next = (bits & ~(span - 1)) &+ span
-        return (page, next == 0 ? nil : next)
-    }
-}
-
-/// Per-segment activity counters that decide when to build the segment's search index.
-struct SegmentIndexingActivity {
-    /// The segment's append offset at the previous call of `tickIndexing`. `idleTicks` counts the
-    /// calls since it last moved.
-    var lastTail = 0
-    var idleTicks = 0
-    /// The number of `tickIndexing` calls since the segment was created, last indexed or last
-    /// heavily overwritten.
-    var stableTicks = 0
-    /// The bytes of the segment overwritten in place since the previous call of `tickIndexing`.
-    var overwritten = 0
-    /// The segment's dead bytes at the previous call of `tickIndexing`. `settledTicks` counts the
-    /// calls since they last grew quickly.
-    var lastDeadBytes = 0
-    var settledTicks = 0
-    /// The size of the last index that was discarded for lack of memory; otherwise 0.
-    var missingBytes = 0
-}
-
-/// A request for another thread to build the search index of a segment. The store may free the
-/// segment in the meantime.
-package struct SegmentIndexingJob: Sendable {
-    package let snapshot: SegmentSnapshot
-    /// The size that the index should not exceed; nil while memory is plentiful.
-    package let maxBytes: Int?
-    let number: Int
-    let serial: UInt64
-}
-
-/// The policy for which segments get a search index, and when.
-///
-/// Indexing adds no cost to writes, because unindexed data is scanned. A segment is indexed only
-/// after it has been idle for a while, and not while its dead bytes are growing: under heavy
-/// overwriting, segments are freed before an index pays off. An index covers the records below the
-/// tail at build time, so the open segment can have one too, which is rebuilt as the segment grows.
+/// Compaction, and the removal of records.
 extension RecordStore {
-    /// Updates each segment's activity counters. Call about ten times per second.
-    package mutating func tickIndexing() {
-        compactor.recentBytes = compactor.recentBytes * 31 / 32
-        for number in segments.states.indices where !segments.states[number].isFree {
-            let tail = segments.states[number].tail
-            let dead = segments.states[number].deadBytes
-            segments.update(number) { state in
-                let isSettled = dead - state.lastDeadBytes <= tail / Self.overwriteDivisor
-                state.settledTicks = isSettled ? state.settledTicks + 1 : 0
-                state.lastDeadBytes = dead
-                let isStable = state.overwritten <= tail / Self.overwriteDivisor
-                state.idleTicks = isStable && tail == state.lastTail ? state.idleTicks + 1 : 0
-                state.lastTail = tail
-                state.stableTicks = isStable ? state.stableTicks + 1 : 0
-                state.overwritten = 0
+    /// Compacts sealed segments with a high share of dead data, scanning about `bytes` bytes, and
+    /// converts expired values to tombstones. Writes already do the compaction that they need;
+    /// periodic calls reclaim most of the remaining dead space, except in a persistent store, where
+    /// every byte moved is also written to disk. Returns the bytes scanned, or 0 if there was
+    /// nothing to do.
+    @discardableResult
+    package mutating func compact(budget bytes: Int, now: GrepvineTime) -> Int {
+        self.now = now
+        // Writes let dead records borrow the memory of the search indexes that are not built yet.
+        let allowance = deadAllowance(
+            sparing: max(0, searchIndexBudget() - segments.totals.searchIndexBytes))
+        let isEager = segmentLog?.isOutOfSpace ?? !isKeepingIndexes
+        return compact(
+            bytes, allowance: isEager ? min(allowance, segments.totals.sealedBytes / 16) : allowance
+        )
+    }
+
+    /// Whether compaction waits for writes to pause. Moved records lose their search index, and
+    /// keeping little dead space under steady writes would move all of them again and again.
+    private var isKeepingIndexes: Bool {
+        segments.totals.searchIndexBytes > 0
+            && compactor.recentBytes > segments.totals.sealedBytes / 1024
+    }
+
+    /// Compacts until a segment's file can be deleted, in memory or on disk, because the log's
+    /// reserve is running out. Does nothing if the log has fewer than `minDeadBytes` to reclaim.
+    package mutating func compactForLogSpace(minDeadBytes: Int) {
+        while !hasFreed,
+            segments.totals.sealedDeadBytes + segments.totals.coldDeadBytes >= minDeadBytes
+        {
+            if compactor.victim == 0 {
+                let victims = [false, true].compactMap {
+                    bestCompactionVictim(isCold: $0)
+                }
+                let best = victims.max {
+                    segments.states[$0].deadShare < segments.states[$1].deadShare
+                }
+                guard let best else { return }
+                beginCompaction(of: best)
             }
+            guard compactGroup() != nil else { return }
         }
     }
 
-    /// Returns a job for the segment with the most unindexed bytes, of the main queue first; nil if
-    /// no segment is due or there is no memory for its index.
-    package func nextToIndex() -> SegmentIndexingJob? {
-        guard evictor.written.excessBytes <= capacity / 16 else { return nil }
-        let compressesSmallQueue = compressesSmallQueue
-        var best = (priority: 0, gain: 0, number: 0)
-        for (number, state) in segments.states.enumerated() {
-            let isLeaving =
-                state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
-                && (compressesSmallQueue || !state.isInSmallQueue)
-            let (priority, gain) = (state.isInSmallQueue ? 0 : 1, isLeaving ? 0 : gain(of: state))
-            if gain > 0, (priority, gain) > (best.priority, best.gain) {
-                best = (priority, gain, number)
-            }
-        }
-        let state = segments.states[best.number]
-        guard let snapshot = state.snapshot(dictionaries.all) else { return nil }
-        let isScarce = usedBytes > capacity / 3 && !configuration.spills
-        return SegmentIndexingJob(
-            snapshot: snapshot.withoutIndex,
-            maxBytes: isScarce ? state.liveBytes / Self.bytesPerIndexByte : nil,
-            number: best.number, serial: snapshot.serial)
+    /// Releases the spare segment if it has been unused for a while. Call several times per second.
+    package mutating func releaseIdleSpare() { segments.releaseIdleSpare() }
+
+    /// The dead bytes tolerated before writes trigger compaction: a quarter of the bytes in sealed
+    /// segments, or less near the memory limit.
+    private func deadAllowance(sparing spared: Int = 0) -> Int {
+        let quarter = segments.totals.sealedBytes / 4
+        guard let limit = configuration.memoryLimit else { return quarter }
+        let others = allocatedBytes + spared - segments.totals.deadBytes
+        let free = limit - others - 4 * segments.maxSegmentSize
+        return min(quarter, max(segments.totals.sealedBytes / 32, free))
     }
 
-    /// Attaches a finished index to its segment. Returns false if the segment was freed or the
-    /// index does not fit into memory.
-    package mutating func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool
+    /// Returns the next segment to compact; nil if there is too little to reclaim.
+    private func nextToCompact(_ allowance: Int) -> Int? {
+        if needsCompaction(allowance),
+            let victim = bestCompactionVictim(isCold: false)
+        {
+            return victim
+        }
+        // A segment spilled to disk comes second: compacting it loads its live records into memory.
+        return needsColdCompaction ? bestCompactionVictim(isCold: true) : nil
+    }
+
+    private var needsColdCompaction: Bool {
+        guard hasColdValues else { return false }
+        if compactor.loadsColdSegments { return usedBytes <= evictionThresholds.hard }
+        return segments.totals.coldDeadBytes * 5 > segments.totals.coldBytes && !isNearLimit
+    }
+
+    /// Returns the sealed segment with the highest share of dead bytes, on disk if `isCold` and
+    /// otherwise in memory. Skips the segments that are being scanned for eviction or compression.
+    private func bestCompactionVictim(isCold: Bool) -> Int? {
+        let (states, busy) = (segments.states, [evictionVictim, compressionVictim])
+        let minDeadBytes = isCold && compactor.loadsColdSegments ? 0 : 1
+        return states.indices.filter {
+            !states[$0].isOpen && states[$0].deadBytes >= minDeadBytes
+                && states[$0].isCold == isCold && !busy.contains($0)
+        }.max { states[$0].deadShare < states[$1].deadShare }
+    }
+
+    private func needsCompaction(_ allowance: Int) -> Bool {
+        var (mostlyDead, deadBytes) = (
+            segments.totals.mostlyDeadCount, segments.totals.sealedDeadBytes
+        )
+        guard mostlyDead > 0 || deadBytes > allowance else { return false }
+        func exclude(_ number: Int) {
+            guard !segments.states[number].isOpen else { return }
+            deadBytes -= segments.states[number].deadBytes
+            if segments.states[number].isMostlyDead { mostlyDead -= 1 }
+        }
+        exclude(evictionVictim)
+        if compressionVictim != evictionVictim { exclude(compressionVictim) }
+        return mostlyDead > 0 || deadBytes > allowance
+    }
+
+    /// Performs compaction work in proportion to the size of a record just written or removed.
+    private mutating func compactInProportion(to size: Int) {
+        let hasWork =
+            compactor.victim != 0 || needsCompaction(deadAllowance()) || needsColdCompaction
+        guard let debt = compactor.charge(size, hasWork: hasWork, isUrgent: hasWork && isNearLimit)
+        else { return }
+        compact(debt, allowance: deadAllowance())
+    }
+
+    @discardableResult
+    private mutating func compact(_ budget: Int, allowance: Int) -> Int {
+        var scanned = 0
+        while scanned < budget {
+            if compactor.victim == 0 {
+                guard let victim = nextToCompact(allowance) else { break }
+                beginCompaction(of: victim)
+            }
+            guard let size = compactGroup() else { break }
+            scanned += size
+        }
+        return scanned
+    }
+
+    mutating func beginCompaction(of number: Int) {
+        let isSealed = !segments.states[number].isFree && !segments.states[number].isOpen
+        invariant(isSealed, "only a sealed segment is compacted, unlike \(number)")
+        invariant(
+            evictor.mode != .spilling || number != evictionVictim, rule: "D3",
+            "segment \(number) is not compacted while the index points at stubs for a part of it")
+        compactor.begin(number)
+    }
+
+    /// Moves the next few live records out of the segment being compacted. Returns the bytes
+    /// scanned; nil if space ran out or a disk read is pending.
+    private mutating func compactGroup() -> Int? {
+        let (victim, start) = (compactor.victim, compactor.position)
+        guard !segments.states[victim].isCold else { return compactColdRecord() }
+        var group = group(in: victim, from: start)
+        compactor.resume(at: group.end)
+        for number in 0..<group.count {
+            let (from, hash) = group[number]
+            guard move(segments.bases.record(from), from, hash) else {
+                compactor.resume(at: from.offset)
+                return nil
+            }
+        }
+        return group.end - start
+    }
+
+    /// Moves one live record out of the segment being compacted, or converts it to a tombstone if
+    /// it has expired. Moving the last live record frees the segment and ends its compaction.
+    private mutating func move(
+        _ record: RecordView, _ from: RecordAddress, _ hash: KeyHash
+    ) -> Bool {
+        let slot = slot(ofLiveRecordAt: from, hash)
+        if record.isExpiring, record.isExpired(at: now) {
+            return convertToTombstone(record, slot)
+        }
+        // Each change to a large collection leaves a chunk's tombstone, which outlives many chunks.
+        // Among new records it would be moved again and again.
+        if record.isTombstone, InternalKey.contains(record.key), canSpareOpenSegment,
+            move(record, slot, to: .unspillable)
+        {
+            return true
+        }
+        // A store whose peers make all the room never scans its small queue, so it promotes here.
+        var queue = segments.states[from.segment].queue
+        if isEvicting, segments.states[from.segment].isInSmallQueue, slot.frequency > 0 {
+            (queue, slot.frequency) = (.main, 1)
+        }
+        return move(record, slot, to: queue, mayUseReserve: true)
+    }
+
+    @inline(__always)
+    private func slot(ofLiveRecordAt address: RecordAddress, _ hash: KeyHash)
+        -> UnsafeMutablePointer<UInt64>
     {
-        let state =
-            segments.states.indices.contains(job.number)
-            ? segments.states[job.number] : SegmentState()
-        guard !state.isFree, state.serial == job.serial else { return false }
-        guard hasMemory(forIndexOf: index.footprint, state) else {
-            segments.update(job.number) { $0.missingBytes = index.footprint }
+        guard let slot = index.slot(at: address, hash) else {
+            invariantFailure("the key index points at the live record at \(address)")
+        }
+        return slot
+    }
+
+    /// Whether a further open segment takes no memory or log space that records need.
+    private var canSpareOpenSegment: Bool {
+        allocatedBytes < (configuration.memoryLimit ?? .max) / 2 && !configuration.evictsOrSpills
+            && segmentLog?.isOutOfSpace != true
+    }
+
+    /// Copies a record, or the in-memory stub of a spilled one, to the open segment of `queue` and
+    /// updates its index slot. Returns false if there is no space.
+    private mutating func move(
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
+        mayUseReserve: Bool = false
+    ) -> Bool {
+        let (from, size) = (RecordAddress(slot: slot.pointee), record.footprint)
+        if !dictionaries.outdated.isEmpty,
+            recompress(at: from, slot, to: queue, mayUseReserve: mayUseReserve)
+        {
+            return true
+        }
+        guard let to = segments.append(copyOf: record, to: queue, mayUseReserve: mayUseReserve)
+        else {
             return false
         }
-        segments.attach(index, to: job.number)
-        segments.update(job.number) {
-            $0.missingBytes = 0
-            $0.stableTicks = 0
+        compactor.copiedBytes += UInt64(size)
+        KeyIndex.move(slot, to: to)
+        markDead(from, size)
+        return true
+    }
+
+    /// Rewrites an expired value as a tombstone with the same version and expiry. The partition
+    /// digest covers only keys and versions, so it does not change.
+    private mutating func convertToTombstone(
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>
+    )
+        -> Bool
+    {
+        let source = RecordWriter.Source(
+            key: record.key, version: record.version, kind: .tombstone, expiry: record.expiry,
+            contentType: record.contentType, partition: record.partition,
+            value: UnsafeRawBufferPointer(start: nil, count: 0))
+        guard let address = segments.append(source.size, mayUseReserve: true) else { return false }
+        if keyChanges.isActive { keyChanges.record(.expired, of: record, index.hash(of: record)) }
+        RecordWriter.write(source, at: segments.bases.pointer(address))
+        removeFromCounters(record, Int(source.partition.number))
+        counters.add(source)
+        expiryScan.expired += 1
+        replace(slot, record, by: address)
+        return true
+    }
+
+    /// Marks a record that has left the index as dead. If it is the in-memory stub of a spilled
+    /// record, the full record on disk is marked too.
+    private mutating func retire(_ record: RecordView, at address: RecordAddress) {
+        let size = record.footprint
+        if record.isStub { markDead(record.coldAddress, record.size) }
+        markDead(address, size)
+    }
+
+    private mutating func markDead(_ address: RecordAddress, _ size: Int) {
+        if segments.markDead(address, size) { compactor.end(address.segment) }
+    }
+
+    /// Starts a full compaction. Returns false if the log has no space for a new file.
+    package mutating func beginFullCompaction() -> Bool {
+        let boundary = segments.nextSerial
+        guard segments.sealAll() else { return false }
+        fullCompaction = FullCompaction(boundary: boundary)
+        dictionaries.outdated = dictionaries.all.map(\.id)
+        compressor.begin(0, serial: 0)
+        compressor.forgetDictionary()
+        return true
+    }
+
+    /// Ends or abandons a full compaction. Returns the number of old dictionaries still in use.
+    package mutating func endFullCompaction() -> Int {
+        removeUnusedDictionaries()
+        defer { (fullCompaction, dictionaries.outdated) = (FullCompaction(), []) }
+        return dictionaries.outdated.count
+    }
+
+    /// The live bytes that the full compaction has yet to move. Writes never add to them.
+    package var bytesAwaitingFullCompaction: Int {
+        oldSegments.reduce(0) { $0 + segments.states[$1].tail - segments.states[$1].deadBytes }
+    }
+
+    private var oldSegments: [Int] {
+        let (states, boundary) = (segments.states, fullCompaction.boundary)
+        return states.indices.filter { !states[$0].isFree && states[$0].serial < boundary }
+    }
+
+    /// Does about `budget` bytes of a full compaction. Returns whether it made progress.
+    package mutating func continueFullCompaction(budget: Int) -> Bool {
+        guard fullCompaction.boundary > 0 else { return false }
+        fullCompaction.work = 0
+        // Spilled records pass through memory.
+        if evictor.mode == .spilling { evict(2 * budget, for: 0) }
+        while fullCompaction.work < budget, let scanned = compactOldGroup() {
+            fullCompaction.work += max(1, scanned)
+        }
+        return fullCompaction.work > 0
+    }
+
+    private mutating func compactOldGroup() -> Int? {
+        guard compactor.victim == 0 else { return compactGroup() }
+        // The order of the queues is kept, so that eviction still finds the oldest records first.
+        let next = oldSegments.min {
+            segments.states[$0].queuePosition < segments.states[$1].queuePosition
+        }
+        guard let next, !(hasFreed && segmentLog?.isOutOfSpace == true),
+            !segments.states[next].isCold || usedBytes - 2 * segments.maxSegmentSize <= capacity
+        else { return nil }
+        // The index points at stubs for a part of this segment, so its spilling must end first.
+        if next == evictionVictim, evictor.mode == .spilling { return spillGroup(force: false) }
+        beginCompaction(of: next)
+        return compactGroup()
+    }
+
+    /// Replaces a record that uses an outdated dictionary with a copy that does not. Returns false,
+    /// and leaves the record in place, if it uses none, is corrupt or would not fit.
+    ///
+    /// - Parameter address: The place of the full record, which may be on disk.
+    @inline(never)
+    private mutating func recompress(
+        at address: RecordAddress, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
+        mayUseReserve: Bool
+    ) -> Bool {
+        // The store's own decompressor may hold the source of a merge.
+        let (stored, decompressor) = (segments.bases.record(address), RecordDecompressor())
+        defer { withExtendedLifetime(decompressor) {} }
+        guard !stored.isStub, stored.isCompressed,
+            dictionaries.outdated.contains(stored.dictionaryID), stored.hasValidChecksum,
+            let dictionary = successor(of: stored.dictionaryID, at: address),
+            dictionary.id != stored.dictionaryID,
+            let record = decompressor.original(of: stored, dictionaries.all)
+        else { return false }
+        let bytes = fullCompaction.compress(record, with: dictionary)
+        guard
+            configuration.memoryLimit == nil || bytes.count <= stored.size
+                || reserveAdmits(bytes.count, freeing: stored.size, .repair)
+        else { return false }
+        return bytes.withUnsafeBytes {
+            let copy = RecordView(start: $0.baseAddress.unsafelyUnwrapped)
+            return install(copy, in: slot, to: queue, mayUseReserve: mayUseReserve)
+        }
+    }
+
+    /// Returns the dictionary for those values of a segment that use dictionary `id`. The result is
+    /// that same dictionary if they have to keep it.
+    private mutating func successor(of id: UInt32, at address: RecordAddress) -> ValueDictionary? {
+        let serial = segments.states[address.segment].serial
+        if let known = fullCompaction.successor(of: id, in: serial),
+            let dictionary = dictionaries.all[id: known]
+        {
+            return dictionary
+        }
+        fullCompaction.setSuccessor(id, of: id, in: serial)
+        // A value from a damaged dictionary must not get a valid checksum.
+        guard !dictionaries.repair().contains(id) else { return nil }
+        let sample = sample(using: id, from: address)
+        fullCompaction.work += sample.valueBytes
+        let candidates = [.empty] + dictionaries.active
+        let chosen =
+            sample.chooseDictionary(among: candidates, newSize: newDictionarySize, isFast: false)
+            ?? .empty
+        if dictionaries.all[id: chosen.id]?.content.bytes.elementsEqual(chosen.content.bytes)
+            == true
+        {
+            // An old dictionary that the live values reproduce holds nothing else.
+            dictionaries.outdated.removeAll { $0 == chosen.id }
+        } else if !add(chosen) {
+            return nil
+        }
+        fullCompaction.setSuccessor(chosen.id, of: id, in: serial)
+        return chosen
+    }
+
+    /// Samples the next live values of a segment that use a dictionary.
+    private func sample(using id: UInt32, from start: RecordAddress) -> ValueSample {
+        let (size, state) = (ValueSample.trainingBytes, segments.states[start.segment])
+        let decompressor = RecordDecompressor()
+        defer { withExtendedLifetime(decompressor) {} }
+        var (sample, offset) = (ValueSample(size: size, of: size), start.offset)
+        while offset < min(state.tail, start.offset + 4 * size), sample.valueBytes < size,
+            let record = RecordView.validated(
+                segments.writtenBytes(at: RecordAddress(segment: start.segment, offset: offset)),
+                checkingCRC: true, isStored: true)
+        {
+            if record.isCompressed, record.dictionaryID == id, !state.dead.contains(offset),
+                !(record.isExpiring && record.isExpired(at: now)),
+                let original = decompressor.original(of: record, dictionaries.all)
+            {
+                sample.add(original.value)
+            }
+            offset += record.size
+        }
+        return sample
+    }
+
+    /// Removes a partition's tombstones and expired values from the store and the digest, up to
+    /// `stable`, the time up to which the owners have agreed to purge. Returns the number removed.
+    package mutating func purge(_ partition: Partition, behind stable: HybridTimestamp) -> Int {
+        let number = Int(partition.number)
+        guard counters[number].tombstones > 0 || counters[number].expiring > 0 else {
+            return 0
+        }
+        var earliest = UInt64.max
+        let announced = counters[number].earliestPurge
+        let count = removeAll(in: partition) { record in
+            let isPurgeable = record.isPurgeable(behind: stable)
+            guard record.isTombstone else { return isPurgeable }
+            let horizon = HybridTimestamp.minPurgeHorizon(record.clock, record.expiryMilliseconds)
+                .rawValue
+            costlyInvariant(
+                horizon >= announced, rule: "T4",
+                "a tombstone can go at \(horizon), but rounds were told to wait until \(announced)")
+            if !isPurgeable { earliest = min(earliest, horizon) }
+            return isPurgeable
+        }
+        counters.setEarliestPurge(earliest, in: number)
+        if count > 0 { index.shrink(partition, segments.bases) }
+        return count
+    }
+
+    /// Removes all records with timestamps up to `limit`, because they may have been deleted on
+    /// other replicas. Returns the number removed.
+    package mutating func discard(_ partition: Partition, upTo limit: HybridTimestamp) -> Int {
+        var (discarded, kept): ([RecordAddress], [UInt64]) = ([], [])
+        index.forEachSlot(in: partition, prefetchingFrom: segments.bases) { slot in
+            let address = RecordAddress(slot: slot.pointee)
+            let isOld = segments.bases.record(address).clock <= limit
+            if isOld { discarded.append(address) } else { kept.append(slot.pointee) }
+        }
+        guard !discarded.isEmpty else { return 0 }
+        // Few records stay, so rebuilding the index is quicker than removing the others from it.
+        index.rebuild(partition, from: kept, segments.bases)
+        for address in discarded { release(at: address) }
+        return discarded.count
+    }
+
+    /// Returns a lower bound on how far the stable point (the time up to which tombstones may be
+    /// purged) must advance to free any tombstone of the partition; nil if it has no tombstones.
+    package func earliestPurge(in partition: Partition) -> HybridTimestamp? {
+        let state = counters[partition]
+        return state.tombstones > 0 ? HybridTimestamp(rawValue: state.earliestPurge) : nil
+    }
+
+    private mutating func removeAll(
+        in partition: Partition, where shouldRemove: (RecordView) -> Bool
+    ) -> Int {
+        var removed: [(address: RecordAddress, hash: KeyHash)] = []
+        index.forEachSlot(in: partition) { slot in
+            let address = RecordAddress(slot: slot.pointee)
+            let record = segments.bases.record(address)
+            if shouldRemove(record) { removed.append((address, index.hash(of: record))) }
+        }
+        for (address, hash) in removed { remove(address, hash) }
+        return removed.count
+    }
+
+    /// Removes the record at `address` if the index still points at it.
+    private mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
+        guard let slot = index.slot(at: address, hash) else { return }
+        remove(slot, hash)
+    }
+
+    /// Removes the record that a slot of the index points at.
+    private mutating func remove(_ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash) {
+        let address = RecordAddress(slot: slot.pointee)
+        index.remove(slot, hash)
+        release(at: address)
+    }
+
+    /// Accounts for a record that has left the index without a successor, and frees it.
+    private mutating func release(at address: RecordAddress) {
+        let record = segments.bases.record(address)
+        if keyChanges.isActive { keyChanges.record(.removed, of: record, index.hash(of: record)) }
+        versionHistory.insert(versionOf: record)
+        counters.removeFromDigest(record, in: Int(record.partition.number))
+        removeFromCounters(record, Int(record.partition.number))
+        retire(record, at: address)
+    }
+}
+
+/// Eviction under memory pressure (rule E1). Any version would be accepted for an absent key, even
+/// one older than the evicted value, so the store records the timestamp of each evicted record. It
+/// rejects writes up to that timestamp and reports the timestamp to readers.
+extension RecordStore {
+    /// Whether any value has been evicted, by this node or by another owner that notified it.
+    package var hasEvicted: Bool { !evictor.history.isEmpty }
+    /// The highest timestamp that the eviction history has covered.
+    package var evictedUpTo: HybridTimestamp { evictor.history.latest }
+
+    /// Makes all partitions reject writes with timestamps up to `clock` for keys that have no
+    /// value. Used when a previous boot evicted values and their keys are unknown.
+    package mutating func raiseEvictionFloors(upTo clock: HybridTimestamp) {
+        for partition in Partition.all { evictor.history.raiseFloor(partition, to: clock) }
+    }
+
+    /// Evicts values that have expired or were not read recently while memory use is above
+    /// `evictionThresholds.soft`, scanning about `bytes` bytes. Writes already evict as much as
+    /// they need, so this is for idle time. Returns the bytes scanned, or 0 if there was nothing to
+    /// do.
+    @discardableResult
+    package mutating func evict(budget bytes: Int, now: GrepvineTime) -> Int {
+        self.now = now
+        return configuration.evictsOrSpills ? evict(bytes, for: 0) : 0
+    }
+
+    /// Whether the key is in the ghost queue, so that a larger store would still hold it.
+    package func wasRecentlyEvicted(_ hash: KeyHash) -> Bool {
+        configuration.evicts && evictor.ghosts.contains(hash)
+    }
+
+    /// Evicts about this many bytes soon, for another owner. Requests do not add up.
+    package mutating func makeRoom(_ bytes: Int) {
+        if isEvicting { evictor.request(bytes) }
+    }
+
+    /// Lets the records of a partition survive the next eviction scan.
+    package mutating func markAsRead(in partition: Partition) {
+        index.forEachSlot(in: partition) { $0.markAsRead() }
+    }
+
+    /// Ages the estimates that eviction keeps. Call about ten times per second.
+    package mutating func tickEviction() {
+        if configuration.memoryLimit != nil { evictor.tick(capacity: capacity) }
+    }
+
+    /// Takes the steps that `RoomStep.next` chooses for records of `size` bytes.
+    ///
+    /// - Parameters:
+    ///   - isTransfer: Whether a move or a recovery sends the records.
+    ///   - replacedBytes: Returns the size of the records that the new ones replace, or nil if they
+    ///     are superseded.
+    @inline(never)
+    private mutating func makeRoom(
+        toWrite size: Int, isTransfer: Bool, replacedBytes: (borrowing RecordStore) -> Int?
+    ) {
+        let mode = isEvicting || evictor.mode == .spilling ? evictor.mode : .paused
+        guard let replaced = mode == .evicting ? replacedBytes(self) : 0 else { return }
+        if mode == .evicting, !isTransfer { evictor.willWrite(size) }
+        var growth = max(0, size - replaced)
+        var budget = CompactionState.urgentScanRatio * (segments.maxSegmentSize + size)
+        var (last, hadEffect): (RoomStep?, Bool) = (nil, false)
+        // Decided once for all rounds, because the tombstones of evictions lower the room.
+        var fitsUnderPressure: Bool?
+        while budget > 0,
+            let step = RoomStep.next(
+                after: last, hadEffect: hadEffect, mode: mode, isTransfer: isTransfer,
+                fits: fitsUnderPressure ?? fits(size, growth: growth),
+                canAllocate: canAllocate(size))
+        {
+            (last, hadEffect) = (step, false)
+            switch step {
+            case .compressForTransfer: compress(toFit: growth + capacity - evictionThresholds.soft)
+            case .evict, .evictAgain: evictInProportion(to: growth)
+            case .recount:
+                if replaced > 0, let left = replacedBytes(self), left < replaced {
+                    (growth, hadEffect) = (size, true)
+                }
+            case .compress: compress(toFit: growth)
+            case .spill: evictInProportion(to: size)
+            case .releaseSpare:
+                if fitsUnderPressure == nil { fitsUnderPressure = fits(size, growth: growth) }
+                segments.releaseSpare()
+            case .compact, .evictForSegment:
+                let scanned =
+                    step == .compact
+                    ? compact(WorkDebt.batchBytes, allowance: segments.totals.sealedBytes / 64)
+                    : evict(WorkDebt.batchBytes, for: max(size, capacity - usedBytes))
+                (budget, hadEffect) = (budget - scanned, scanned > 0)
+            }
+        }
+    }
+
+    /// Performs eviction work in proportion to the size of an incoming record.
+    private mutating func evictInProportion(to size: Int) {
+        guard needsRoom(for: size) else { return evictor.didFindRoom() }
+        let isUrgent = lastingBytes + size > evictionThresholds.hard
+        if let debt = evictor.charge(size, isUrgent: isUrgent) { evict(debt, for: size) }
+    }
+
+    @discardableResult
+    private mutating func evict(_ budget: Int, for size: Int) -> Int {
+        guard evictor.mode != .paused else { return 0 }
+        var scanned = 0
+        while scanned < budget, needsRoom(for: size), !evictor.notices.isFull {
+            if scanned == 0, expiryScan.idleAt != now,
+                expire(budget: 64, now: now) == 0
+            {
+                expiryScan.idleAt = now
+            }
+            guard evictionVictim != 0 || chooseVictim() else { break }
+            let isUrgent = lastingBytes + size > evictionThresholds.hard
+            guard evictor.mode == .spilling else {
+                let groupBytes = evictGroup(isUrgent: isUrgent)
+                evictor.didScan(groupBytes, isUrgent: isUrgent)
+                scanned += groupBytes
+                continue
+            }
+            guard let groupBytes = spillGroup(force: isUrgent) else { break }
+            scanned += groupBytes
+        }
+        return scanned
+    }
+
+    /// The number of the segment being scanned for eviction; 0 if there is none or it has been
+    /// freed.
+    var evictionVictim: Int { evictor.victim(in: segments) }
+
+    private mutating func chooseVictim() -> Bool {
+        let isSpilling = evictor.mode == .spilling
+        let isVolatile = configuration.evictsOnlyExpiring && !isSpilling
+        guard !isVolatile || counters.totals.expiring > counters.totals.expiringInternalValues,
+            let victim = evictor.beginScan(in: segments)
+        else { return false }
+        // Stop compacting a segment that is about to be spilled to disk: the index will point at
+        // in-memory stubs instead of its records.
+        if isSpilling { compactor.end(victim) }
+        return true
+    }
+
+    /// Examines the next few records of the segment being scanned for eviction, and evicts the
+    /// eligible ones. Returns the bytes scanned.
+    private mutating func evictGroup(isUrgent: Bool) -> Int {
+        let (victim, start) = (evictionVictim, evictor.position)
+        var group = group(in: victim, from: start)
+        evictor.resume(at: group.end)
+        var hasCandidate = false
+        for number in 0..<group.count {
+            let (from, hash) = group[number]
+            if examine(from, hash, isUrgent: isUrgent) { hasCandidate = true }
+        }
+        if hasCandidate { evictor.didFindCandidate(in: victim) }
+        if evictionVictim != 0, group.end >= segments.states[victim].tail {
+            segments.moveToMainQueue(victim)
+            evictor.endScan()
+            compressor.searchedAt = 0
+        }
+        return group.end - start
+    }
+
+    /// Evicts a record of the scanned segment, or lowers its frequency. Returns whether the record
+    /// is a candidate for eviction at all.
+    private mutating func examine(_ from: RecordAddress, _ hash: KeyHash, isUrgent: Bool) -> Bool {
+        guard let slot = index.slot(at: from, hash), evictor.decides(hash) else {
+            return false
+        }
+        let record = segments.bases.record(from)
+        if record.contentType.isChunk, !record.isTombstone {
+            // A root that is rewritten all the time is never scanned. If the scan finds nothing
+            // else, such a collection is what fills the memory.
+            guard !configuration.evictsOnlyExpiring else { return false }
+            if evictor.isStuck(liveBytes: liveBytes),
+                let chunk = InternalKey.parseChunk(Array(record.key))
+            {
+                evictCollection(chunk.collection)
+            }
+            return true
+        }
+        guard policyMayTake(record) else { return false }
+        if slot.frequency == 0 || record.isExpired(at: now) {
+            evict(record, in: slot, hash)
+        } else if isInMainQueue(slot) {
+            slot.frequency /= 2
+        } else if !isUrgent {
+            // An urgent scan can reach the record again before any read, so it keeps the count.
+            slot.frequency = 1
         }
         return true
     }
 
-    /// The bytes of records for each byte of search index, once memory is scarce.
-    private static let bytesPerIndexByte = 8
-
-    /// The part of the capacity that search indexes take, whether they are built or not. It depends
-    /// on the records alone, unless the indexes exceed their share by 1/24 of the capacity.
-    func searchIndexBudget(adding added: (index: Int, covered: Int) = (0, 0)) -> Int {
-        let built = segments.searchIndexBytes + added.index
-        // With spilling enabled, indexes are stored in files if possible and use no memory.
-        guard configuration.reservesSearchIndexes, configuration.memoryLimit != nil,
-            evictor.mode != .spilling
-        else { return built }
-        let share = (segments.indexedBytes + added.covered) / Self.bytesPerIndexByte
-        return (liveBytes - counters.totals.tombstoneBytes) / Self.bytesPerIndexByte
-            + max(0, built - share - capacity / 24)
+    /// The tombstone of a delete is never evicted: it must stay until all owners have it. Neither
+    /// is a commit record or a system record, which no client could write again.
+    private func policyMayTake(_ record: RecordView) -> Bool {
+        if configuration.evictsOnlyExpiring {
+            return record.isExpiring && !record.contentType.isHidden
+                && !record.isExpired(at: evictor.time + .milliseconds(1))
+        }
+        return record.isExpired(at: now)
+            || !record.isTombstone && !record.contentType.isPinned
     }
 
-    private static let minIdleTicks = 10
-    /// The ticks after which a segment that is more than a quarter dead is indexed after all.
-    /// Compaction may never free it: it skips the open segment, and tolerates some dead space.
-    private static let minSettledTicks = 50
-    /// A segment counts as stable enough to index if at most 1/1024 of it is overwritten per tick
-    /// (about 100 ms). At that rate a search index is useful for about half a minute before a
-    /// quarter of the segment has changed.
-    private static let overwriteDivisor = 1024
-    /// The minimum number of unindexed bytes for indexing an idle open segment.
-    private static let minOpenSegmentGain = 64 << 10
-    /// The minimum number of unindexed bytes for indexing a segment that is still growing. They
-    /// must also amount to a quarter of the bytes already covered.
-    private static let minGrowingSegmentGain = 1 << 20
-
-    /// Returns the number of additional bytes that a new index would cover; 0 if the segment is not
-    /// due for one.
-    private func gain(of state: SegmentState) -> Int {
-        let gain = state.tail - (state.searchIndex?.covered ?? 0)
-        let indexing = state.indexing
-        let isBeingOverwritten =
-            state.deadBytes * 4 > state.tail && indexing.settledTicks < Self.minSettledTicks
-        guard state.holdsFullRecords, gain > 0, !isBeingOverwritten else { return 0 }
-        let isIdle = indexing.idleTicks >= Self.minIdleTicks
-        let isDue =
-            state.isOpen
-            ? isIdle && gain >= Self.minOpenSegmentGain
-                || indexing.stableTicks >= Self.minIdleTicks
-                    && gain >= max(Self.minGrowingSegmentGain, (state.tail - gain) / 4)
-            : isIdle
-        let estimate = configuration.spills ? 0 : state.liveBytes / Self.bytesPerIndexByte
-        let expected = indexing.missingBytes > 0 ? indexing.missingBytes : estimate
-        return isDue && hasMemory(forIndexOf: expected, state) ? gain : 0
+    /// Evicts a record by this store's own decision, and notifies the other owners.
+    private mutating func evict(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
+        guard !configuration.evictsOnlyExpiring else {
+            return replaceByTombstone(record, in: slot, hash)
+        }
+        let isExpired = record.isExpired(at: now)
+        if isExpired { evictor.counts.expired += 1 } else { evictor.counts.unread += 1 }
+        evictor.notices.queueForOwners(record.key, record.version)
+        let (version, collection) = (
+            record.version, record.contentType.isChunked ? GrepvineKey(Array(record.key)) : nil
+        )
+        evictRecord(record, in: slot, hash)
+        if let collection { evictChunks(of: collection, upTo: version) }
     }
 
-    /// Returns whether a segment can get an index of this size without causing a rejected write.
-    private func hasMemory(forIndexOf bytes: Int, _ state: SegmentState) -> Bool {
-        let added = bytes - (state.searchIndex?.footprint ?? 0)
-        guard let limit = configuration.memoryLimit, added > 0 else { return true }
-        let covered = state.liveBytes - state.indexedBytes
-        let growth = searchIndexBudget(adding: (added, covered)) - searchIndexBudget()
-        // Spilling a segment does not free its index.
-        let maxUsed = evictor.mode == .spilling ? evictionThresholds.soft : capacity
-        return growth <= max(0, maxUsed - usedBytes)
-            && allocatedBytes + added + 3 * segments.maxSegmentSize <= limit
+    private mutating func evictRecord(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
+        evictor.history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
+        removeEvicted(record, in: slot, hash)
+    }
+
+    private mutating func removeEvicted(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
+        costlyInvariant(
+            record.clock
+                <= evictor.history.limit(of: EvictionHistory.keyID(of: record.key), hash.partition),
+            rule: "E1", "the history covers the evicted version \(record.version)")
+        if segments.isPersistent { evictor.notices.queueForLog(record.key, record.version) }
+        willEvict(record, in: slot, hash)
+        remove(slot, hash)
+    }
+
+    /// Accounts for an eviction under either policy, whichever owner has decided it.
+    private mutating func willEvict(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
+        evictor.willEvict(record.footprint)
+        guard record.isLive(at: now), !record.contentType.isChunk else { return }
+        evictor.ghosts.insert(hash, fromMain: isInMainQueue(slot), storedKeys: liveKeys)
+    }
+
+    private func isInMainQueue(_ slot: UnsafeMutablePointer<UInt64>) -> Bool {
+        segments.states[RecordAddress(slot: slot.pointee).segment].queue == .main
+    }
+
+    /// The size in bytes up to which the value of an atomic command may be a lock or a counter.
+    /// Larger ones are usually ordinary values, which some libraries write with `NX`.
+    private static let maxLockSize = 128
+
+    /// Returns whether a key that is getting a value skips the small queue: it comes from the ghost
+    /// queue, or may be a lock or a counter, which clients use without reading it.
+    private mutating func startsAsRead(_ source: RecordWriter.Source, _ hash: KeyHash) -> Bool {
+        evictor.ghosts.readmit(hash, storedKeys: liveKeys)
+            || source.version.isReadModifyWrite && source.value.count <= Self.maxLockSize
+    }
+
+    /// Accounts for a new version of a key, which is appended to the small queue. A key of the main
+    /// queue or the ghost queue is marked, so that it moves on to the main queue.
+    private mutating func willReplace(
+        _ stored: RecordView, in slot: UnsafeMutablePointer<UInt64>,
+        with source: RecordWriter.Source, _ hash: KeyHash
+    ) {
+        if source.kind == .value {
+            let isRead = stored.isTombstone ? startsAsRead(source, hash) : isInMainQueue(slot)
+            if isRead { slot.markAsRead() }
+        } else if stored.contentType.isChunk {
+            evictor.countOrphans(-stored.footprint)
+        } else if source.version == stored.version.afterEviction {
+            willEvict(stored, in: slot, hash)
+            guard stored.contentType.isChunked else { return }
+            let collection = GrepvineKey(Array(stored.key))
+            for name in chunkNames(of: collection) {
+                evictor.countOrphans(find(InternalKey.chunk(name, of: collection))?.footprint ?? 0)
+            }
+        }
+    }
+
+    /// Returns how many records `expire` should examine.
+    package mutating func expiryBudget() -> Int {
+        let records = counters.totals.values + counters.totals.tombstones
+        return expiryScan.takeBudget(records: records, memoryLimit: configuration.memoryLimit)
+    }
+
+    /// Converts expired values to tombstones of the same version, examining about `budget` records
+    /// and resuming there on the next call. Partitions in which nothing can have expired yet are
+    /// skipped. Returns the number of records examined.
+    @discardableResult
+    package mutating func expire(budget: Int, now: GrepvineTime) -> Int {
+        self.now = now
+        var examined = 0
+        var skipped = 0
+        while examined < budget, counters.totals.expiring > 0, skipped <= Partition.count {
+            let number = expiryScan.partition
+            if !expiryScan.isMidPartition {
+                guard counters[number].expiring > 0,
+                    counters[number].earliestExpiry <= now.milliseconds
+                else {
+                    skipped += 1
+                    expiryScan.skipPartition()
+                    continue
+                }
+                // Reset the partition's earliest expiry. This scan recomputes it, together with any
+                // writes that happen during the scan.
+                counters.setEarliestExpiry(.max, in: number)
+            }
+            examined += expirePage(now)
+        }
+        return examined
+    }
+
+    private mutating func expirePage(_ now: GrepvineTime) -> Int {
+        let number = expiryScan.partition
+        let page = expiryScan.nextPage(of: index)
+        page.prefetchRecords(segments.bases)
+        var examined = 0
+        for position in 0..<page.slotCount {
+            guard let slot = page.slots.map({ $0 + position }), slot.pointee != 0
+            else { continue }
+            examined += 1
+            let record = segments.bases.record(RecordAddress(slot: slot.pointee))
+            guard record.isExpiring else { continue }
+            if !record.isExpired(at: now) || !convertToTombstone(record, slot) {
+                let earliest = min(counters[number].earliestExpiry, record.expiryMilliseconds)
+                counters.setEarliestExpiry(earliest, in: number)
+            }
+        }
+        return examined
     }
 }
 
-/// A summary of one record for anti-entropy: an id hashed from its key, its version and the salt of
-/// the current comparison; its timestamp; and the key hash that locates it.
-package struct AntiEntropyEntry: Hashable, Sendable {
-    package let name: UInt64
-    package let clock: HybridTimestamp
-    package let hash: KeyHash
+/// Coordination of evictions between the owners of a partition.
+extension RecordStore {
+    /// Sets the partitions that this node owns, those for which it decides evictions, and whether
+    /// it must notify other owners of its decisions.
+    package mutating func configureEviction(
+        owned: [Partition], deciding: [Partition], notifiesOwners: Bool
+    ) {
+        evictor.history.setOwnedPartitions(owned)
+        evictor.notices.notifiesOwners = notifiesOwners
+        evictor.decide(for: deciding)
+    }
+
+    /// Returns the eviction decisions since the last call, as concatenated `PeerEvictionNotice`s.
+    package mutating func takeEvictionNotices() -> [UInt8] { evictor.notices.takeForOwners() }
+
+    package var hasEvictionNotices: Bool { !evictor.notices.forOwners.isEmpty }
+
+    /// Returns the records that a persistent store has evicted since the last call, in batches of
+    /// `PeerEvictionNotice`s. They remain in their files, so a crash would otherwise restore them.
+    package mutating func takeUnloggedEvictions() -> [[UInt8]] { evictor.notices.takeForLog() }
+
+    package var hasUnloggedEvictions: Bool { !evictor.notices.forLog.isEmpty }
+
+    /// Repeats the evictions of one such batch after a restart, without counting them.
+    package mutating func restoreEvictions(_ batch: [UInt8]) {
+        let counts = evictor.counts
+        defer { evictor.counts = counts }
+        batch.withUnsafeBytes { bytes in
+            var remaining = bytes
+            while let (key, version, _, size) = PeerEvictionNotice.first(of: remaining) {
+                let hash = hash(of: key, partition: Slot(of: key.bytes).partition)
+                _ = evictRecord(of: key, hash, upTo: version)
+                remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
+            }
+        }
+    }
+
+    /// Applies another owner's eviction of `version`, so that no owner keeps that version or an
+    /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
+    /// removed.
+    package mutating func evictRecord(
+        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: GrepvineVersion
+    ) -> Bool {
+        let slot = index.slot(of: key, hash, segments.bases)
+        let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
+        if let stored, stored.version > version { return false }
+        evictor.history.insert(EvictionHistory.keyID(of: key), hash.partition, version.clock)
+        defer { if chunks > 0 { evictChunks(of: GrepvineKey(Array(key)), upTo: version) } }
+        guard let slot, let stored, !stored.isDeleted else { return false }
+        if let chunk = InternalKey.contains(key) ? InternalKey.parseChunk(Array(key)) : nil {
+            collections.markChanged(chunk.collection)
+        } else {
+            evictor.counts.byPeer += 1
+        }
+        removeEvicted(stored, in: slot, hash)
+        return true
+    }
+
+    /// For a key that has no value here, returns the highest timestamp that an evicted version of
+    /// it may have had; nil if the key was never evicted.
+    package func evictionLimit(
+        of key: UnsafeRawBufferPointer, _ partition: Partition
+    ) -> HybridTimestamp? {
+        guard !evictor.history.isEmpty else { return nil }
+        let limit = evictor.history.limit(of: EvictionHistory.keyID(of: key), partition)
+        return limit.rawValue > 0 ? limit : nil
+    }
+
+    /// Checks an incoming record for a key that has no value. Returns the timestamp of the key's
+    /// eviction if the record is no newer and must be rejected; nil if it may be stored. A delete
+    /// copied from another owner is always allowed, because all owners must have it.
+    func evictionLimit(
+        _ source: borrowing RecordWriter.Source, _ hash: KeyHash, isCopy: Bool
+    ) -> HybridTimestamp? {
+        if isCopy, source.kind == .tombstone, source.expiry == nil { return nil }
+        guard let limit = evictionLimit(of: source.key, hash.partition) else { return nil }
+        return source.version.clock <= limit ? limit : nil
+    }
+
+    /// Removes a key from the eviction history, because its newly stored value supersedes all older
+    /// versions.
+    private mutating func clearEviction(of key: UnsafeRawBufferPointer, _ hash: KeyHash) {
+        evictor.history.remove(EvictionHistory.keyID(of: key), hash.partition)
+    }
 }
 
-extension KeyIndex {
-    /// Visits the address of every record whose slot matches the hash's fingerprint.
-    func forEachCandidate(for hash: KeyHash, _ visit: (RecordAddress) -> Void) {
-        _ = firstSlot(of: hash) { address in
-            visit(address)
+/// Transfer of the eviction history to a replica that is recovering its data.
+extension RecordStore {
+    package func evictions(
+        of partition: Partition
+    ) -> (floor: HybridTimestamp, entries: [(name: UInt64, clock: HybridTimestamp)]) {
+        (evictor.history.floor(of: partition), evictor.history.entries(of: partition))
+    }
+
+    /// Merges another owner's eviction history for a partition and removes the local records that
+    /// it rules out. `names` holds the key ids that the other owner stores, or is nil if both store
+    /// the same keys.
+    package mutating func mergeEvictionHistory(
+        of partition: Partition, floor: HybridTimestamp,
+        _ entries: [(name: UInt64, clock: HybridTimestamp)], holding names: Set<UInt64>?
+    ) {
+        guard floor.rawValue > 0 || !entries.isEmpty else { return }
+        evictor.history.raiseFloor(partition, to: floor)
+        for (name, clock) in entries { evictor.history.insert(name, partition, clock) }
+        guard let names else { return }
+        let history = evictor.history
+        _ = removeAll(in: partition) { record in
+            guard !record.isDeleted else { return false }
+            let name = EvictionHistory.keyID(of: record.key)
+            return record.clock <= history.exactTimestamp(name, partition)
+                || record.clock <= floor && !names.contains(name)
+        }
+    }
+
+    package mutating func resetEvictionHistory(of partition: Partition) {
+        evictor.history.reset(partition)
+    }
+
+    package static func evictionKeyID(of key: UnsafeRawBufferPointer) -> UInt64 {
+        EvictionHistory.keyID(of: key)
+    }
+}
+
+/// Eviction under `volatile-s3fifo` (docs/design/deletion.md). An evicted value becomes a tombstone
+/// with the very next version, so it loses against every other change of the key. Its expiry is the
+/// time of the eviction, so only a later round of tombstone GC can purge it.
+extension RecordStore {
+    /// The time after which evictions are dated. It must not be before the limit of any round of
+    /// tombstone GC that this replica has joined.
+    package var evictionTime: GrepvineTime {
+        get { evictor.time }
+        set { evictor.time = newValue }
+    }
+
+    private mutating func replaceByTombstone(
+        _ record: RecordView, in slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash
+    ) {
+        guard let version = record.version.afterEviction else { return }
+        let time = evictor.time + .milliseconds(1)
+        let source = RecordWriter.Source(
+            key: record.key, version: version, kind: .tombstone, expiry: time, contentType: .bytes,
+            partition: record.partition, value: UnsafeRawBufferPointer(start: nil, count: 0))
+        guard let address = segments.append(source.size, mayUseReserve: true)
+        else { return }
+        evictor.counts.unread += 1
+        evictor.notices.queueForOwners(record.key, version, expiry: time)
+        if keyChanges.isActive { keyChanges.record(source, hash, replacing: record, isCopy: false) }
+        write(source, hash, at: address, replacing: record, in: slot)
+    }
+}
+
+/// Eviction of chunked collections (docs/design/data-types.md). A collection is evicted as a whole:
+/// its root, the record under its own key, decides when, and its chunks go with it.
+extension RecordStore {
+    /// Evicts a chunked collection and notifies the other owners. Does nothing if the key holds no
+    /// chunked collection.
+    package mutating func evictCollection(_ collection: GrepvineKey) {
+        guard let root = find(collection), !root.isTombstone, root.contentType.isChunked else {
+            return
+        }
+        let version = root.version
+        evictor.counts.unread += 1
+        evictor.notices.queueForOwners(root.key, version)
+        evict(collection)
+        evictChunks(of: collection, upTo: version)
+    }
+
+    /// Evicts the chunks that a root of this version can list. Newer chunks belong to a write that
+    /// is still in flight.
+    private mutating func evictChunks(of collection: GrepvineKey, upTo version: GrepvineVersion) {
+        let names = chunkNames(of: collection).sorted { $0.lexicographicallyPrecedes($1) }
+        for name in names {
+            let chunk = InternalKey.chunk(name, of: collection)
+            if let stored = find(chunk), stored.version <= version { evict(chunk) }
+        }
+    }
+
+    /// Whether the eviction history has an entry for this very key.
+    package func wasEvicted(_ key: GrepvineKey) -> Bool {
+        guard hasEvicted else { return false }
+        let id = key.bytes.withUnsafeBytes(EvictionHistory.keyID(of:))
+        return evictor.history.exactTimestamp(id, Partition(of: key)).rawValue > 0
+    }
+
+    private mutating func evict(_ key: GrepvineKey) {
+        key.bytes.withUnsafeBytes { bytes in
+            let hash = hash(of: bytes, partition: Partition(of: key))
+            guard let slot = index.slot(of: bytes, hash, segments.bases) else { return }
+            let address = RecordAddress(slot: slot.pointee)
+            evictRecord(segments.bases.record(address), in: slot, hash)
+        }
+    }
+}
+
+/// Suspension of eviction, which removes a value from all owners and so needs their consent.
+extension RecordStore {
+    package var evictionMode: EvictionMode { evictor.mode }
+
+    /// Switches eviction on or off. A persistent store that does not evict spills values to disk.
+    /// Eviction begins only with a call of `setEvictionMode`.
+    package mutating func setEvictionPolicy(evicts: Bool, onlyExpiring: Bool = false) {
+        guard configuration.memoryLimit != nil,
+            evicts != configuration.evicts || onlyExpiring != configuration.evictsOnlyExpiring
+        else { return }
+        configuration.evictsOnlyExpiring = onlyExpiring
+        compactor.loadsColdSegments = false
+        (configuration.evicts, configuration.spills) = (evicts, !evicts && segmentLog != nil)
+        if evicts, !onlyExpiring { evictor.history.allocate() }
+        // A partly spilled segment must be finished, which `setEvictionMode` does.
+        guard evictor.mode != .spilling else { return }
+        evictor.setMode(configuration.spills ? .spilling : .paused)
+    }
+
+    /// Changes the mode of a store that is configured to evict. The mode stays unchanged while a
+    /// partly spilled segment cannot be finished, so call this periodically.
+    package mutating func setEvictionMode(_ mode: EvictionMode) {
+        guard configuration.evicts, mode != evictor.mode else { return }
+        invariant(
+            mode != .spilling || segmentLog != nil, rule: "D3", "only a store with a log spills")
+        while evictor.mode == .spilling, evictionVictim != 0 {
+            guard spillGroup(force: false) != nil else { return }
+        }
+        evictor.setMode(mode)
+        reclaimSpilledValues()
+    }
+
+    /// Under `s3fifo`, lets compaction load the values that are only on disk, because the eviction
+    /// scan never visits them. If the data exceeds the memory limit, they are evicted instead.
+    package mutating func reclaimSpilledValues() {
+        compactor.loadsColdSegments = false
+        guard isEvicting, hasColdValues, !configuration.evictsOnlyExpiring,
+            let limit = configuration.memoryLimit
+        else { return }
+        let stubBytes = segments.states.reduce(0) { $0 + ($1.queue == .stubs ? $1.liveBytes : 0) }
+        compactor.loadsColdSegments = dataBytes - stubBytes <= limit
+        guard !compactor.loadsColdSegments else { return }
+        for partition in Partition.all { evictSpilledValues(in: partition) }
+    }
+
+    private mutating func evictSpilledValues(in partition: Partition) {
+        var spilled: [(key: [UInt8], version: GrepvineVersion)] = []
+        index.forEachSlot(in: partition) { slot in
+            let record = segments.bases.record(RecordAddress(slot: slot.pointee))
+            guard record.isStub, !record.isTombstone, !record.contentType.isChunk,
+                !record.contentType.isPinned
+            else { return }
+            spilled.append((Array(record.key), record.version))
+        }
+        for (key, version) in spilled {
+            key.withUnsafeBytes { key in
+                let keyHash = hash(of: key, partition: partition)
+                _ = evictRecord(of: key, keyHash, upTo: version)
+            }
+        }
+    }
+}
+
+/// Spilling to disk, for data sets larger than memory. A record that has not been read recently is
+/// replaced in memory by a stub, and its value is read from the write-ahead log. Records are chosen
+/// by the same scan that evicts values when spilling is off (rule E1).
+extension RecordStore {
+    /// Processes the next few records of the segment chosen for spilling to disk, and releases the
+    /// segment's memory after its last record. Returns the bytes scanned; nil if the scan cannot
+    /// continue now.
+    ///
+    /// - Parameter force: Also spills recently read records, because memory is nearly exhausted.
+    private mutating func spillGroup(force: Bool) -> Int? {
+        let (victim, start) = (evictionVictim, evictor.position)
+        var group = group(in: victim, from: start)
+        for number in 0..<group.count {
+            let (from, hash) = group[number]
+            guard spill(from, hash, force) else {
+                evictor.resume(at: from.offset)
+                return nil
+            }
+        }
+        evictor.resume(at: group.end)
+        guard evictionVictim != 0, group.end >= segments.states[victim].tail else {
+            return group.end - start
+        }
+        costlyInvariant(
+            group.end == start || !isIndexed(segment: victim), rule: "D3",
+            "the index holds only stubs for segment \(victim), which is leaving memory")
+        guard segments.spill(victim) else { return nil }
+        evictor.endScan()
+        return max(1, group.end - start)
+    }
+
+    /// Returns whether the key index points into a segment.
+    private func isIndexed(segment number: Int) -> Bool {
+        var offset = 0
+        while offset < segments.states[number].tail {
+            var group = group(in: number, from: offset)
+            offset = group.end
+            for position in 0..<group.count {
+                let (address, hash) = group[position]
+                if index.slot(at: address, hash) != nil { return true }
+            }
+        }
+        return false
+    }
+
+    /// Replaces one record with a stub, or moves it to another segment if it must stay in memory:
+    /// it was read recently, is a tombstone, or is no larger than its stub.
+    private mutating func spill(
+        _ from: RecordAddress, _ hash: KeyHash, _ force: Bool
+    ) -> Bool {
+        let slot = slot(ofLiveRecordAt: from, hash)
+        let record = segments.bases.record(from)
+        if record.isExpiring, record.isExpired(at: now) {
+            return convertToTombstone(record, slot)
+        }
+        let wasRead = slot.frequency > 0
+        slot.frequency = 0
+        guard record.isWorthSpilling else { return move(record, slot, to: .unspillable) }
+        if wasRead, !force { return move(record, slot, to: .main) }
+        guard let stub = appendStub(of: record, at: from) else { return false }
+        KeyIndex.move(slot, to: stub)
+        evictor.counts.spilled += 1
+        return true
+    }
+
+    private mutating func appendStub(
+        of record: RecordView, at address: RecordAddress
+    ) -> RecordAddress? {
+        let size = record.stubSize
+        guard let stub = segments.append(size, to: .stubs) else { return nil }
+        record.writeStub(at: segments.bases.pointer(stub), of: address)
+        counters.candidates.count(record, by: -1)
+        return stub
+    }
+
+    /// Processes the next record of the on-disk segment being compacted, loading it into memory if
+    /// it is live. Returns the bytes read; nil if space ran out or a disk read is pending.
+    private mutating func compactColdRecord() -> Int? {
+        guard compactor.isResident(segments.states[compactor.victim]) else { return nil }
+        let start = RecordAddress(segment: compactor.victim, offset: compactor.position)
+        guard
+            let record = RecordView.validated(
+                segments.writtenBytes(at: start), checkingCRC: true, isStored: true)
+        else { return salvage(compactor.victim) }
+        let size = record.size
+        if !segments.states[start.segment].dead.contains(start.offset) {
+            guard let slot = index.slot(of: record.key, index.hash(of: record), segments.bases)
+            else { invariantFailure(rule: "D3", "the live record at \(start) on disk has a stub") }
+            guard loadIntoMemory(slot) else { return nil }
+        }
+        compactor.resume(at: start.offset + size)
+        return size
+    }
+
+    /// Copies a spilled record back into memory, replacing its stub.
+    private mutating func loadIntoMemory(_ slot: UnsafeMutablePointer<UInt64>) -> Bool {
+        let stub = segments.bases.record(RecordAddress(slot: slot.pointee))
+        if stub.isExpiring, stub.isExpired(at: now) {
+            return convertToTombstone(stub, slot)
+        }
+        if !dictionaries.outdated.isEmpty,
+            recompress(at: stub.coldAddress, slot, to: .main, mayUseReserve: true)
+        {
+            return true
+        }
+        guard let to = segments.append(stub.size, to: .main, mayUseReserve: true)
+        else {
             return false
         }
+        segments.bases.pointer(to).copyMemory(from: stub.coldRecord.start, byteCount: stub.size)
+        segments.didWrite(at: to)
+        compactor.copiedBytes += UInt64(stub.size)
+        counters.candidates.count(segments.bases.record(to), by: 1)
+        replace(slot, stub, by: to)
+        return true
     }
 
-    /// Visits every occupied slot of a partition. The visitor must not modify the index.
-    ///
-    /// - Parameter bases: If given, records are prefetched for a visitor that reads them.
-    func forEachSlot(
-        in partition: Partition, prefetchingFrom bases: SegmentBaseAddresses? = nil,
-        _ visit: (UnsafeMutablePointer<UInt64>) -> Void
-    ) {
-        let first = UInt64(partition.number) << 54
-        var position: UInt64? = first
-        while let start = position, start >> 54 == UInt64(partition.number) {
-            let (page, next) = pageRange(at: start)
-            if let bases { page.prefetchRecords(bases) }
-            if let slots = page.slots {
-                for number in 0..<page.slotCount where slots[number] != 0 { visit(slots + number) }
+    /// Recovers the records of a corrupt on-disk segment. Record boundaries after the corruption
+    /// are known only from the in-memory stubs that point into the segment, so each stub's record
+    /// is verified and either loaded into memory or dropped.
+    package mutating func salvage(serial: UInt64) {
+        let number = segments.states.firstIndex { $0.isCold && $0.serial == serial }
+        if let number { _ = salvage(number) }
+    }
+
+    private mutating func salvage(_ number: Int) -> Int? {
+        let size = segments.states[number].tail
+        var found: [(address: RecordAddress, hash: KeyHash)] = []
+        for partition in Partition.all {
+            index.forEachSlot(in: partition) { slot in
+                let address = RecordAddress(slot: slot.pointee)
+                let record = segments.bases.record(address)
+                guard record.isStub, record.coldAddress.segment == number else { return }
+                found.append((address, index.hash(of: record)))
             }
-            position = next
+        }
+        for (address, hash) in found {
+            guard let slot = index.slot(at: address, hash) else { continue }
+            if !segments.bases.record(address).isFullRecordValid {
+                dropCorrupt(address, hash)
+            } else if !loadIntoMemory(slot) {
+                return nil
+            }
+        }
+        return size
+    }
+
+    /// Removes a corrupt record, so that anti-entropy restores it from the other replicas.
+    private mutating func dropCorrupt(_ address: RecordAddress, _ hash: KeyHash) {
+        corruptOnDisk.append(hash.partition)
+        remove(address, hash)
+    }
+
+    /// Verifies the record of a key that a reader reported as corrupt, and removes it if it is.
+    package mutating func dropCorrupt(_ key: GrepvineKey) {
+        key.bytes.withUnsafeBytes { _ = load($0, hash(of: $0, partition: Partition(of: key))) }
+    }
+
+    package var hasCorruptRecords: Bool { !corruptOnDisk.isEmpty }
+
+    /// Returns the partition of each record that was found corrupt on disk and removed since the
+    /// last call.
+    package mutating func takeCorruptPartitions() -> [Partition] {
+        exchange(&corruptOnDisk, with: [])
+    }
+
+    /// Returns the record of a key for a caller that will read its value. It is verified if it was
+    /// spilled, and decompressed. If it is corrupt, it is removed and the result is nil.
+    package mutating func load(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash
+    ) -> RecordView? {
+        guard let record = access(key, hash) else { return nil }
+        if let original = original(of: record) { return original }
+        if let slot = index.slot(of: key, hash, segments.bases) {
+            dropCorrupt(RecordAddress(slot: slot.pointee), hash)
+        }
+        return nil
+    }
+
+    /// Returns the address that the key index should hold for a record restored from a previous
+    /// boot: the record's own address or, if its segment stays on disk, that of a new in-memory
+    /// stub or copy.
+    private mutating func addressToIndex(of record: RecordView, at address: RecordAddress)
+        -> RecordAddress
+    {
+        guard segments.states[address.segment].isCold else { return address }
+        if !record.isWorthSpilling, let copy = segments.append(copyOf: record, to: .unspillable) {
+            markDead(address, record.size)
+            return copy
+        }
+        // Fall back to an in-memory stub that points at the record on disk. A stub needs no disk
+        // space, so this works even if copying the record failed.
+        if let stub = appendStub(of: record, at: address) { return stub }
+        fatalError("out of memory while loading the keys of records on disk")
+    }
+}
+
+/// Compression as a tier of the store (docs/design/storage.md). A compressed copy replaces a record
+/// in the way that compaction moves one, so versions and digests do not change.
+extension RecordStore {
+    /// The memory use above which writes compress, so that nothing is spilled or refused because
+    /// the worker is behind. A store that may evict gets there only if it finds nothing to evict.
+    private var inlineThreshold: Int {
+        if isEvicting { return capacity + transientBytes }
+        return evictor.mode == .spilling ? evictionThresholds.soft : capacity - capacity / 32
+    }
+
+    /// Whether values are compressed before they reach the main queue. Most leave the small queue
+    /// unread, so this pays only if that queue is long, and turns over slowly or needs more space.
+    var compressesSmallQueue: Bool {
+        guard isEvicting, configuration.compression != .always else { return true }
+        let bytes = segments.states.reduce(0) { $0 + ($1.isInSmallQueue ? $1.liveBytes : 0) }
+        return bytes > liveBytes / 4
+            && (evictor.evicted.excessBytes < capacity || evictor.ghosts.smallQueueShare > 0.25)
+    }
+
+    /// Whether the store evicts, and takes so many writes that LZ4 HC needs over 2 % of a core.
+    private var compressesFast: Bool { isEvicting && evictor.recentBytes > 4 << 20 }
+
+    /// Whether a segment was sealed or promoted since the last call of `nextCompressionJob`.
+    package var mayHaveCompressionJob: Bool { compressor.searchedAt != segments.nextSerial }
+
+    /// Whether values can be read without a dictionary and without the disk.
+    package var holdsValuesInPlace: Bool {
+        dictionaries.all.isEmpty && !isCompressing && !hasColdValues
+    }
+
+    var isCompressing: Bool {
+        configuration.compression == .always
+            || configuration.compression == .whenScarce && usedBytes > capacity / 7 * 4
+    }
+
+    /// The number of the segment being compressed; 0 if there is none or it has left memory.
+    private var compressionVictim: Int { compressor.victim(in: segments) }
+
+    /// Frees and retires dictionaries, and finds new work. Call about ten times per second.
+    package mutating func tickCompression() {
+        decompressor.trim()
+        compressor.isPaused = false
+        removeUnusedDictionaries()
+        guard isCompressing else { return }
+        compressor.tick()
+        // The frequencies are cleared every 100 seconds, unless the eviction scan does that.
+        let partition = Partition(number: UInt16(compressor.ticks % Partition.count))
+        if !configuration.evictsOrSpills {
+            index.forEachSlot(in: partition) { $0.frequency = 0 }
+        }
+        guard compressor.ticks % 8 == 0 else { return }
+        if compressionVictim == 0 { compressor.releaseCompressor() }
+        let hasRetired = dictionaries.retireObsolete()
+        _ = dictionaries.repair()
+        if hasRetired { compressor.forgetDictionary() }
+        let minBytes = configuration.minCompressionBytes
+        for number in segments.states.indices where !segments.states[number].isFree {
+            let tail = segments.states[number].tail
+            segments.updateCompression(number) {
+                if hasRetired || partition.number == 0 && ($0.hasSkipped || $0.wasOverwritten) {
+                    $0.restart()
+                }
+                if hasRetired || tail - $0.ready >= minBytes { $0.ready = tail }
+            }
         }
     }
-}
 
-/// The result of scrubbing one partition.
-package struct ScrubOutcome: Hashable, Sendable {
-    package var records = 0
-    /// Whether the incrementally maintained digest or counters disagreed with the records and were
-    /// corrected.
-    package var isMiscounted = false
-    /// The number of records that failed validation. Those with a usable header are removed, so
-    /// that anti-entropy restores them from the other replicas.
-    package var corrupt = 0
-}
-
-extension SegmentTable {
-    fileprivate func hasValidStub(at address: RecordAddress) -> Bool {
-        guard states[address.segment].queue == .stubs else { return false }
-        let record = bases.record(address)
-        return record.footprint <= writtenBytes(at: address).count && record.isValidStub
+    private mutating func removeUnusedDictionaries() {
+        let current = compressionVictim == 0 ? nil : compressor.dictionaryID
+        for file in dictionaries.removeUnused(except: current) { segments.discard(file) }
+        if dictionaries.all[id: compressor.dictionaryID] == nil { compressor.forgetDictionary() }
     }
 
-    /// Returns the bytes from an address to the tail of its segment.
-    func writtenBytes(at address: RecordAddress) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(
-            start: bases.pointer(address), count: states[address.segment].tail - address.offset)
+    /// Returns the next job for the worker, whose result goes to `apply`; nil if there is none.
+    package mutating func nextCompressionJob() -> CompressionJob? {
+        compressor.searchedAt = segments.nextSerial
+        return nextJob(
+            of: min(CompressionState.batchBytes, segments.maxSegmentSize / 2),
+            isInline: false)
+    }
+
+    /// Compresses on the calling thread if `size` more bytes would not fit otherwise.
+    @inline(__always)
+    package mutating func compress(toFit size: Int) {
+        if size > inlineThreshold - usedBytes, compressor.exhaustedAt != segments.nextSerial,
+            configuration.compression != .off
+        {
+            compressInline(toFit: size)
+        }
+    }
+
+    @inline(never)
+    private mutating func compressInline(toFit size: Int) {
+        guard size <= capacity else { return }
+        var budget = CompressionState.inlineAllowance + size * CompressionState.inlineRatio
+        let batch = min(CompressionState.inlineBatchBytes, segments.maxSegmentSize)
+        while budget > 0, usedBytes + size > inlineThreshold {
+            guard let job = nextJob(of: batch, isInline: true) else {
+                compressor.exhaustedAt = segments.nextSerial
+                return
+            }
+            apply(job.run())
+            budget -= job.cost + 1
+            if case .batch = job.work { compressor.inlineBytes += UInt64(job.cost) }
+        }
+    }
+
+    private mutating func nextJob(of bytes: Int, isInline: Bool) -> CompressionJob? {
+        let hasSpace = segmentLog?.isOutOfSpace != true && !compressor.isPaused
+        if !hasSpace || !segments.states[compressionVictim].awaitsCompression {
+            if hasSpace, compressor.probedEnd > 0 { segments.sealIfMostlyDead(compressionVictim) }
+            let next =
+                (isInline || isCompressing) && hasSpace ? nextToCompress(isInline: isInline) : 0
+            compressor.begin(next, serial: segments.states[next].serial)
+        }
+        let number = compressionVictim
+        guard let segment = segments.states[number].snapshot(dictionaries.all) else { return nil }
+        let start = segments.states[number].compression.examined
+        let range = start..<min(segment.tail, start + CompressionState.probeBytes)
+        compressor.trust(range)
+        let (work, cost) =
+            if start < compressor.probedEnd,
+                let dictionary = dictionaries.all[id: compressor.dictionaryID]
+            {
+                batch(in: number, from: start, bytes: bytes, dictionary)
+            } else {
+                probe(range)
+            }
+        return CompressionJob(
+            number: number, segment: segment, retired: dictionaries.retired, isFast: compressesFast,
+            work: work, cost: cost)
+    }
+
+    /// Returns the oldest segment with records to examine, or 0. Values that are being read follow
+    /// when there is no such segment and memory is nearly full.
+    private mutating func nextToCompress(isInline: Bool) -> Int {
+        if let number = oldestSegment(where: { $0.awaitsCompression && !$0.isInSmallQueue }) {
+            return number
+        }
+        if isInline || compressesSmallQueue,
+            let number = oldestSegment(where: { $0.awaitsCompression })
+        {
+            return number
+        }
+        guard isInline || usedBytes > inlineThreshold - capacity / 16,
+            let number = oldestSegment(where: { $0.compression.hasSkipped && !$0.isOpen })
+        else { return 0 }
+        segments.updateCompression(number) { $0.restart(includingRead: true) }
+        return number
+    }
+
+    private func oldestSegment(where isDue: (SegmentState) -> Bool) -> Int? {
+        let (states, busy) = (segments.states, compactor.victim)
+        // A full compaction's old segments have expired values, which no dictionary may learn.
+        let boundary = fullCompaction.boundary
+        return states.indices.filter {
+            !states[$0].isCold && states[$0].serial >= boundary && $0 != busy && isDue(states[$0])
+        }
+        .min { states[$0].queuePosition < states[$1].queuePosition }
+    }
+
+    private func probe(_ range: Range<Int>) -> (CompressionJob.Work, cost: Int) {
+        let active = dictionaries.active
+        let cost = range.count / CompressionState.scanSpeedup
+        if !compressor.trains, let current = active[id: compressor.dictionaryID] {
+            return (.probe(range, candidates: [current], newSize: 0), cost)
+        }
+        return (.probe(range, candidates: [.empty] + active, newSize: newDictionarySize), cost)
+    }
+
+    /// The size limit of a further dictionary in bytes; 0 if there is no room for one.
+    private var newDictionarySize: Int {
+        let kept = dictionaries.all.filter { !dictionaries.outdated.contains($0.id) }
+        let bytes = kept.reduce(0) { $0 + $1.footprint }
+        let hasRoom =
+            kept.count < DictionaryTable.maxCount && bytes <= capacity / (isEvicting ? 64 : 20)
+        return hasRoom ? min(BlockDictionary.maxSize, capacity / 128) : 0
+    }
+
+    /// Selects the next records of the victim, and counts them as examined.
+    private mutating func batch(
+        in number: Int, from start: Int, bytes: Int, _ dictionary: ValueDictionary
+    ) -> (CompressionJob.Work, cost: Int) {
+        var progress = segments.states[number].compression
+        let sparesRead =
+            configuration.compression != .always && !progress.includesRead && !isEvicting
+        var (offsets, cost) = ([Int](), 0)
+        while progress.examined < min(compressor.probedEnd, start + bytes), cost < bytes {
+            var group = group(in: number, from: progress.examined)
+            progress.examined = group.end
+            for position in 0..<group.count {
+                let (address, hash) = group[position]
+                let record = segments.bases.record(address)
+                guard record.needsCompression(retired: dictionaries.retired),
+                    let slot = index.slot(at: address, hash)
+                else { continue }
+                if sparesRead, !record.isCompressed, slot.frequency > 0 {
+                    progress.hasSkipped = true
+                } else {
+                    offsets.append(address.offset)
+                    cost += record.originalSize
+                }
+            }
+        }
+        segments.updateCompression(number) { $0 = progress }
+        let blockCompressor = compressor.beginBatch(
+            of: cost, with: dictionary.content, isFast: compressesFast)
+        return (
+            .batch(offsets, dictionary, blockCompressor),
+            max(cost, (progress.examined - start) / CompressionState.scanSpeedup)
+        )
+    }
+
+    /// Applies the result of a job, as far as its records are still current.
+    package mutating func apply(_ result: CompressionJob.Result) {
+        let number = result.job.number
+        guard segments.states.indices.contains(number),
+            result.job.segment.serial >= fullCompaction.boundary,
+            segments.states[number].segment?.base
+                == .init(mutating: result.job.segment.bytes.baseAddress)
+        else { return }
+        switch result.job.work {
+        case .probe(let range, let candidates, _):
+            // A write may have probed the same records meanwhile.
+            guard number == compressionVictim, compressor.probedEnd <= range.lowerBound,
+                segments.states[number].compression.examined == range.lowerBound
+            else { return }
+            applyProbe(result, among: candidates)
+        case .batch(let offsets, let dictionary, let blockCompressor):
+            compressor.endBatch(
+                returning: blockCompressor, hasShrunk: 2 * result.offsets.count >= offsets.count)
+            let deadBytes = segments.totals.deadBytes
+            if dictionaries.all[id: dictionary.id]?.content !== dictionary.content
+                || !dictionary.isIntact
+                || !install(result)
+            {
+                segments.updateCompression(number) { $0.hasSkipped = true }
+            }
+            compactInProportion(to: max(0, segments.totals.deadBytes - deadBytes))
+        }
+    }
+
+    private mutating func applyProbe(
+        _ result: CompressionJob.Result, among candidates: [ValueDictionary]
+    ) {
+        guard let chosen = result.dictionary else {
+            guard compressor.recordFailure(result) else { return }
+            return segments.updateCompression(result.job.number) { $0.examined = result.end }
+        }
+        let isNew = candidates[id: chosen.id] == nil && add(chosen)
+        let id = (dictionaries.active[id: chosen.id] ?? .empty).id
+        compressor.recordSuccess(result, with: id, isNew: isNew, isEvicting: isEvicting)
+    }
+
+    /// Replaces records with their compressed copies. Returns false if space ran out.
+    private mutating func install(_ result: CompressionJob.Result) -> Bool {
+        let (number, serial) = (result.job.number, result.job.segment.serial)
+        let queue: SegmentCategory = segments.states[number].queue == .main ? .main : .compressed
+        return result.records.withUnsafeBytes { records in
+            var position = 0
+            for offset in result.offsets where segments.states[number].serial == serial {
+                let copy = RecordView(start: records.baseAddress.unsafelyUnwrapped + position)
+                position += copy.size
+                let (from, hash) = (RecordAddress(segment: number, offset: offset), hash(of: copy))
+                guard let slot = index.slot(at: from, hash) else { continue }
+                guard install(copy, in: slot, to: queue) else {
+                    compressor.isPaused = true
+                    return false
+                }
+            }
+            return true
+        }
+    }
+
+    /// Replaces a slot's record with a compressed copy. Returns false if there is no space.
+    private mutating func install(
+        _ copy: RecordView, in slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
+        mayUseReserve: Bool = false
+    ) -> Bool {
+        guard let to = segments.append(copyOf: copy, to: queue, mayUseReserve: mayUseReserve) else {
+            return false
+        }
+        let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
+        costlyInvariant(
+            copy.version == stored.version, rule: "V2",
+            "a compressed copy of \(copy.version) replaces its own original, not \(stored.version)")
+        counters.replace(stored, by: copy)
+        if stored.isCompressed { dictionaries.count(stored, by: -1) }
+        dictionaries.count(copy, by: 1)
+        replace(slot, stored, by: to)
+        return true
+    }
+}
+
+/// The dictionaries in the log, and the reading of compressed values.
+///
+/// Each dictionary has a file, which is written before any record that uses it. Uncompressed
+/// records stay in the log until a checkpoint has synced the dictionary's file.
+extension RecordStore {
+    /// Returns a record of this store with a readable value, or nil if it is corrupt. The result is
+    /// valid until the next mutation, and the next call of this method or of `load`.
+    @inline(__always)
+    package func original(of record: RecordView) -> RecordView? {
+        guard record.isFullRecordValid else { return nil }
+        return record.isCompressed ? decompressor.original(of: record, dictionaries.all) : record
+    }
+
+    /// Adds a dictionary. Returns false if its id is taken or the log has no space.
+    private mutating func add(_ dictionary: ValueDictionary) -> Bool {
+        guard dictionaries.all[id: dictionary.id] == nil else { return false }
+        var file: UInt64?
+        if segmentLog != nil {
+            // Many values depend on these bytes, so the file has a second copy.
+            let marker = LogMarker.dictionary(dictionary)
+            file = addFile(of: [marker.record, marker.record])
+            guard file != nil else { return false }
+        }
+        dictionaries.insert(dictionary, file: file)
+        return true
+    }
+
+    private mutating func addFile(of records: [Record]) -> UInt64? {
+        let size = Self.size(ofBatch: records)
+        guard let file = MemorySegment(bytes: size + MemorySegment.padding) else { return nil }
+        var next = file.base
+        for record in records {
+            record.withSource {
+                RecordWriter.write($0, at: next)
+                next += $0.size
+            }
+        }
+        return segments.addFile(file, length: size)
+    }
+
+    /// Restores the dictionaries among a previous boot's files, and returns the other files, which
+    /// can then be adopted. A file that has lost one of its copies is written again.
+    package mutating func adoptDictionaries(from files: [PersistedSegment]) -> [PersistedSegment] {
+        // Records written during loading go to new files.
+        inheritLog(freed: [], next: (files.map(\.serial).max() ?? 0) + 1)
+        for file in files {
+            guard let dictionary = file.dictionary else { continue }
+            if dictionaries.all[id: dictionary.id] != nil || file.count < 2 && add(dictionary) {
+                segments.discard(file.serial)
+            } else {
+                dictionaries.insert(dictionary, file: file.serial)
+            }
+        }
+        return files.filter { $0.dictionary == nil }
+    }
+
+    private func lacksDictionary(for record: RecordView) -> Bool {
+        record.isCompressed && dictionaries.all[id: record.dictionaryID] == nil
+    }
+}
+
+/// The write-ahead log, and the restoring of its segments.
+extension RecordStore {
+    /// Attaches the write-ahead log. Every segment created from now on is persisted.
+    package mutating func persist(with segmentLog: any WriteAheadLogStorage) {
+        segments.persist(with: segmentLog)
+    }
+
+    /// Takes over the log from a previous store. The segments in `freed` become deletable, and new
+    /// serial numbers start no lower than `next`.
+    package mutating func inheritLog(freed: [UInt64], next: UInt64) {
+        segments.inheritLog(freed: freed, next: next)
+    }
+
+    package var segmentLog: (any WriteAheadLogStorage)? { segments.segmentLog }
+
+    /// Whether anything was appended since the last `drainUnpersisted`.
+    package var hasUnpersisted: Bool { segments.hasUnpersisted }
+
+    /// Passes all bytes appended since the last call to `body`, to be written to the log.
+    package mutating func drainUnpersisted(
+        _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
+    ) {
+        segments.drainUnpersisted(body)
+    }
+
+    /// Appends a metadata record for the node's next boot. The record belongs to no key and is
+    /// marked dead at once, so readers never see it. Returns false if there is no space.
+    package mutating func persist(metadata value: [UInt8], number: UInt64) -> Bool {
+        Self.metadataRecord(value, number: number).withSource { source in
+            guard let address = segments.append(source.size, mayUseReserve: true) else {
+                return false
+            }
+            RecordWriter.write(source, at: segments.bases.pointer(address))
+            markDead(address, source.size)
+            return true
+        }
+    }
+
+    private static func metadataRecord(_ value: [UInt8], number: UInt64) -> Record {
+        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: number), origin: 0)
+        return Record(
+            key: metadataKey, version: version, contentType: .metadataRecord, value: value)
+    }
+
+    private static let metadataKey = GrepvineKey(Array("@n".utf8))
+
+    package var hasFreed: Bool { !segments.freed.isEmpty }
+
+    /// Returns the serial numbers of segments freed since the last call. Delete them from the log
+    /// only after the current dead-record bitmaps (`deadRecords`) are durable; otherwise a restart
+    /// could revive an old value once the record that replaced or deleted it is gone.
+    package mutating func takeFreed() -> [UInt64] { segments.takeFreed() }
+
+    /// The dead-record bitmap of every persisted segment by serial number, including segments with
+    /// no dead records.
+    package var deadRecords: [UInt64: DeadRecordBitmap] {
+        dictionaries.files.reduce(into: segments.deadRecords) { $0[$1] = DeadRecordBitmap() }
+    }
+
+    /// The serial number of the next segment, which is higher than all used so far.
+    package var nextSerial: UInt64 { segments.nextSerial }
+
+    /// The position at which the log ends once all appended bytes have been written.
+    package var logEnd: LogPosition { segments.logEnd }
+
+    /// Notes in the log that it has been synced up to a position.
+    package mutating func recordSync(upTo position: LogPosition) {
+        segments.recordSync(upTo: position)
+    }
+
+    /// Preallocates the key index for the number of keys about to be restored.
+    package mutating func reserve(_ keys: Int) { index.reserve(keys) }
+
+    /// Restores a segment from a previous boot, without copying it where possible. Segments may be
+    /// adopted in any order: the highest version of each key wins.
+    package mutating func adopt(_ persisted: PersistedSegment, dead: DeadRecordBitmap)
+        -> SegmentRestoreResult
+    {
+        let dead = persisted.addingIncompleteBatches(to: dead)
+        var outcome = SegmentRestoreResult()
+        outcome.corrupt = persisted.corrupt
+        outcome.tornBytes = persisted.tornBytes
+        let isPatched = persisted.corrupt.allSatisfy { padCorruptRange($0, of: persisted) }
+        guard isPatched, persisted.tail > 0, let number = segments.adopt(persisted) else {
+            // The segment cannot be used in place, so copy its valid records to new segments.
+            for record in persisted.records {
+                guard !dead.contains(persisted.offset(of: record)), outcome.add(record) else {
+                    continue
+                }
+                if let record = original(of: record) {
+                    _ = merge(record, hash: index.hash(of: record), isCopy: true)
+                } else {
+                    outcome.addUnreadable(record, of: persisted)
+                }
+            }
+            segments.discard(persisted.serial)
+            return outcome
+        }
+        var found: [(record: RecordView, hash: KeyHash)] = []
+        found.reserveCapacity(Self.adoptBatchSize)
+        for record in persisted.patchedRecords {
+            let offset = persisted.offset(of: record)
+            let isLive = !dead.contains(offset) && outcome.add(record)
+            if isLive, !lacksDictionary(for: record) {
+                segments.didWrite(at: RecordAddress(segment: number, offset: offset))
+                let hash = index.hash(of: record)
+                index.prefetchDirectory(hash)
+                found.append((record, hash))
+                if found.count == Self.adoptBatchSize { adopt(&found, of: persisted, number) }
+            } else {
+                if isLive { outcome.addUnreadable(record, of: persisted) }
+                markDead(RecordAddress(segment: number, offset: offset), record.size)
+            }
+        }
+        adopt(&found, of: persisted, number)
+        return outcome
+    }
+
+    /// Overwrites a corrupt range with one padding record, so that a sequential scan reaches the
+    /// next valid record.
+    private func padCorruptRange(_ range: Range<Int>, of persisted: PersistedSegment) -> Bool {
+        let valueLength = range.count - RecordLayout.headerSize - Self.metadataKey.bytes.count - 1
+        guard valueLength >= 0, let segmentLog else { return false }
+        var bytes = [UInt8](repeating: 0, count: range.count)
+        let padding = Self.metadataRecord(Array(repeating: 0, count: valueLength), number: 0)
+        padding.withSource { source in
+            bytes.withUnsafeMutableBytes {
+                RecordWriter.write(source, at: $0.baseAddress.unsafelyUnwrapped)
+            }
+        }
+        guard segmentLog.patch(persisted.serial, range.lowerBound, with: bytes) else {
+            return false
+        }
+        if !persisted.isCold {
+            UnsafeMutableRawBufferPointer(rebasing: persisted.segment.buffer[range]).copyBytes(
+                from: bytes)
+        }
+        return true
+    }
+
+    /// The number of records indexed per batch, so that their index entries can be prefetched
+    /// together.
+    private static let adoptBatchSize = 64
+
+    private mutating func adopt(
+        _ found: inout [(record: RecordView, hash: KeyHash)], of persisted: PersistedSegment,
+        _ number: Int
+    ) {
+        for (_, hash) in found { index.prefetch(hash) }
+        for (_, hash) in found {
+            if let other = index.likelyAddress(hash) { segments.bases.prefetchHeader(at: other) }
+        }
+        for (record, hash) in found {
+            let address = RecordAddress(segment: number, offset: persisted.offset(of: record))
+            if !index(record, hash, at: address) {
+                markDead(address, record.size)
+            } else if record.isCompressed {
+                dictionaries.count(record, by: 1)
+            }
+        }
+        found.removeAll(keepingCapacity: true)
+    }
+
+    /// Points the key index at a record. Returns false if the key already has the same or a newer
+    /// version.
+    private mutating func index(
+        _ record: RecordView, _ hash: KeyHash, at address: RecordAddress
+    ) -> Bool {
+        guard let slot = index.slot(of: record.key, hash, segments.bases) else {
+            addToCounters(RecordWriter.Source(record), replacing: nil)
+            index.insert(hash, addressToIndex(of: record, at: address), segments.bases)
+            return true
+        }
+        let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
+        guard stored.version < record.version else { return false }
+        addToCounters(RecordWriter.Source(record), replacing: stored)
+        replace(slot, stored, by: addressToIndex(of: record, at: address))
+        return true
     }
 }

@@ -59,4 +59,11 @@ package struct StoreConfiguration: Sendable {
 
     /// Whether rarely read values leave memory near the limit, by eviction or by spilling.
     var evictsOrSpills: Bool { evicts || spills }
+
+    /// The segment size, capped at 1/64 of the memory limit (but at least 4 KiB) so that compaction
+    /// always has several segments to work with.
+    var effectiveSegmentSize: Int {
+        guard let memoryLimit else { return segmentSize }
+        return min(segmentSize, max(4096, memoryLimit / 64))
+    }
 }

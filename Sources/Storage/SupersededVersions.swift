@@ -1,5 +1,5 @@
 import CLinux
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// The versions that this store recently held and has since replaced or removed. When a write is
 /// retried, a replica can report that it once stored that version, so the coordinator does not
@@ -112,37 +112,5 @@ struct SupersededVersions: ~Copyable {
         let hash = Int(truncatingIfNeeded: FastHash.fold(version.clock.rawValue, version.origin))
         let offset = (hash & (Self.count - 1)) * Self.entryBytes
         return entries?.advanced(by: offset).assumingMemoryBound(to: Entry.self)
-    }
-}
-
-extension RecordStore {
-    /// Starts recording replaced versions, which other replicas and coordinators may query.
-    /// Versions up to `start` may have been stored in a previous boot.
-    package mutating func enableVersionHistory(after start: HybridTimestamp) {
-        versionHistory.enable(after: start)
-    }
-
-    /// Whether replaced versions are recorded. False on a node that has never had peers.
-    package var hasVersionHistory: Bool { versionHistory.isEnabled }
-
-    /// Adds to the history the version of an atomic command (a read-modify-write through Paxos)
-    /// that arrived after a newer write. The command still counts as applied just before that
-    /// write, because its Paxos promise kept older writes out.
-    package mutating func recordSuperseded(_ version: GrepvineVersion) {
-        versionHistory.insert(version)
-    }
-
-    /// Records that a write may take effect without being stored here, so that `wasStored` does
-    /// not deny it.
-    package mutating func recordUncertain(_ version: GrepvineVersion) {
-        versionHistory.markUncertain(version)
-    }
-
-    /// Returns whether the version was once stored here and then replaced or removed; nil if that
-    /// is no longer known.
-    ///
-    /// - Parameter isFromThisBoot: This node assigned the version in its current boot.
-    package func wasStored(_ version: GrepvineVersion, isFromThisBoot: Bool = false) -> Bool? {
-        versionHistory.contains(version, isFromThisBoot: isFromThisBoot)
     }
 }

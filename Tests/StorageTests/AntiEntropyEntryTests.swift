@@ -76,11 +76,25 @@ struct AntiEntropyEntryTests {
         let store = Self.store()
         let partition = Partition(of: "key-5")
         let correct = store.digest(of: partition)
-        var wrong = store.store.counters[partition]
-        wrong.digest.add((low: 1, high: 2))
-        store.store.counters.correct(partition, to: wrong)
-        #expect(store.store.scrub(partition).isMiscounted)
-        #expect(store.digest(of: partition) == correct)
+        let found = store.store.find("key-5")
+        let record = try #require(found)
+        let version = record.version
+        var broken: [String] = []
+        // The record keeps a valid checksum, so only a bug could do this.
+        for origin in [version.origin + 2, version.origin] {
+            var source = RecordWriter.Source(record)
+            source.version = GrepvineVersion(clock: version.clock, origin: origin)
+            withUnsafeTemporaryAllocation(byteCount: source.size, alignment: 8) { copy in
+                RecordWriter.write(source, at: copy.baseAddress!)
+                UnsafeMutableRawPointer(mutating: record.start).copyMemory(
+                    from: copy.baseAddress!, byteCount: source.size)
+            }
+            let outcome = Invariants.observing(
+                { broken.append($0) }, during: { store.store.scrub(partition) })
+            #expect(outcome.isMiscounted && outcome.corrupt == 0)
+            #expect((store.digest(of: partition) == correct) == (origin == version.origin))
+        }
+        #expect(broken.count { $0.hasPrefix("rule A3") } == (Invariants.checksAll ? 2 : 0))
 
         let keys = store.liveKeys
         var entries: [AntiEntropyEntry] = []

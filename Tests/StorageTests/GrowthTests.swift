@@ -13,7 +13,7 @@ struct GrowthTests {
         for _ in 0..<16_000 {
             let appended = table.append(1000)
             let start = table.bases.pointer(try #require(appended))
-            guard let page = table.upcoming.take() else { continue }
+            guard let page = table.takeUpcomingPage() else { continue }
             #expect(page.address > UInt(bitPattern: start) + 1000)
             #expect(
                 page.address == announced.last.map { $0 + HugePageToPrefault.size } ?? page.address)

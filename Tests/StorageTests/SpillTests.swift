@@ -169,7 +169,7 @@ struct SpillTests {
             let outcome = cold.scrub(partition)
             #expect(outcome.corrupt == 0 && !outcome.isMiscounted)
         }
-        let (live, dead) = (cold.segments.cold.bytes, cold.segments.cold.dead)
+        let (live, dead) = (cold.segments.totals.coldBytes, cold.segments.totals.coldDeadBytes)
         #expect(dead * 4 <= live, "\(dead) of \(live) bytes on disk are dead")
     }
 
@@ -183,7 +183,7 @@ struct SpillTests {
         var compacting = 0
         for number in 0..<40_000 {
             #expect(Self.put(number, 1, Self.value(number, 1), in: &store) == .accepted)
-            if compacting != 0, store.evictor.victim == compacting {
+            if compacting != 0, store.evictionVictim == compacting {
                 meetings += 1
                 compacting = 0
             }
@@ -192,12 +192,12 @@ struct SpillTests {
             let next = store.segments.states.indices.filter {
                 let state = store.segments.states[$0]
                 return state.queue == .new && !state.isFree && !state.isOpen && !state.isCold
-                    && $0 != store.evictor.victim
+                    && $0 != store.evictionVictim
             }.min {
                 store.segments.states[$0].queuePosition < store.segments.states[$1].queuePosition
             }
             if let next, store.compactor.victim == 0 {
-                (store.compactor.victim, store.compactor.position) = (next, 0)
+                store.beginCompaction(of: next)
             }
             _ = store.compact(budget: 8_000, now: now)
             compacting = store.compactor.victim

@@ -2,6 +2,7 @@ import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineStorage
 import GrepvineTransport
 
 /// Writes the write-ahead log (WAL), schedules fsyncs and checkpoints, and decides when a reply is
@@ -329,7 +330,10 @@ final class DiskWriter {
         nextCheckpoint = now + Self.checkpointInterval
         // A checkpoint may refer only to records and to a topology that are on disk before it.
         guard write(node, now: now) else { return }
-        beginCommit()
+        invariant(
+            !isDiskBusy, rule: "D2",
+            "a checkpoint begins after the last sync or checkpoint has ended")
+        beginCommit(node)
         let job = checkpointJob(isClosed: isClosed, node)
         guard commitJobs > 0 else { return post(job) }
         heldCheckpoint = job
@@ -354,6 +358,9 @@ final class DiskWriter {
         checkpoint: Checkpoint, freed: [UInt64]
     ) {
         var (checkpoint, freed) = node.replica.makeCheckpoint(node.context)
+        costlyInvariant(
+            freed.allSatisfy { checkpoint.deadRecords[$0] == nil }, rule: "D2",
+            "a checkpoint needs none of the files \(freed) that are deleted after it")
         checkpoint.machineBootID = WriteAheadLog.machineBootID
         checkpoint.wasSynced = wal.policy == .always
         checkpoint.wasCleanShutdown = isClosed
@@ -444,10 +451,13 @@ extension DiskWriter {
         guard commitJobs == 0, !sessionsAwaitingSync.isEmpty || !unwritten.isEmpty,
             write(node, now: now)
         else { return }
-        beginCommit()
+        beginCommit(node)
     }
 
-    private func beginCommit() {
+    private func beginCommit(_ node: Node) {
+        invariant(
+            commitJobs == 0 && syncingSessions.isEmpty, rule: "D1", "one commit runs at a time")
+        invariant(!node.store.hasUnpersisted, rule: "D1", "a commit covers all records so far")
         for session in sessionsAwaitingSync {
             session.isAwaitingSync = false
             syncingSessions.append((session, session.connection.outputEnd))
@@ -458,7 +468,7 @@ extension DiskWriter {
         if wal.policy == .always, wal.hasUnsynced { jobs.append(.sync(wal.takeUnsyncedFiles())) }
         for job in jobs {
             let isQueued = commitThread.post(job)
-            precondition(isQueued, "the commit thread has refused one of \(jobs.count) jobs")
+            invariant(isQueued, rule: "D1", "the commit thread takes all \(jobs.count) jobs")
         }
         commitJobs = jobs.count
         if jobs.isEmpty { endCommit() }

@@ -250,6 +250,11 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         if let position = syncedEnd.take() { node.replica.recordSync(upTo: position) }
         var failed: DataDirectoryError?
         node.replica.drainLog { serial, offset, bytes in
+            costlyInvariant(
+                descriptors[serial] != nil
+                    && SegmentFileFormat.headerSize + offset + bytes.count <= sizes[serial] ?? 0,
+                rule: "D1",
+                "file \(serial) is open, and has space for \(bytes.count) bytes at \(offset)")
             guard failed == nil, let descriptor = descriptors[serial] else { return }
             unsynced.insert(serial)
             bytesWritten += UInt64(bytes.count)

@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// The level of memory pressure caused by tombstones, including those of expired values.
 package enum TombstonePressure: Comparable, Sendable {
     case none
@@ -32,4 +34,23 @@ extension RecordStore {
 
     /// The limit against which tombstones are measured when the store has no memory limit.
     private static let assumedLimit = 2 << 30
+}
+
+extension RecordView {
+    /// Returns whether this is a tombstone or expired value whose timestamp and expiry are both at
+    /// or before `stable`, the time up to which the owners have agreed to purge. The result depends
+    /// only on the record and that time, so all owners exclude the same records (rules A3, T4).
+    package func isPurgeable(behind stable: HybridTimestamp) -> Bool {
+        guard clock <= stable else { return false }
+        let expiry = expiryMilliseconds
+        return expiry == 0 ? isTombstone : expiry <= stable.wall.milliseconds
+    }
+}
+
+extension HybridTimestamp {
+    /// Returns how far the stable point (the time up to which tombstones may be purged) must
+    /// advance before a tombstone with this timestamp and expiry can be purged.
+    static func minPurgeHorizon(_ clock: HybridTimestamp, _ expiry: Int64) -> HybridTimestamp {
+        max(clock, HybridTimestamp(GrepvineTime(milliseconds: expiry)))
+    }
 }

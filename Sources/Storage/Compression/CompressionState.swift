@@ -29,25 +29,25 @@ struct CompressionProgress {
 /// The state of compression, which works on one segment at a time (docs/design/storage.md).
 struct CompressionState {
     /// The segment being compressed; number 0 for none. The serial detects reuse of the number.
-    var victim: (number: Int, serial: UInt64) = (0, 0)
+    private var victim: (number: Int, serial: UInt64) = (0, 0)
     /// The end of the victim's records that the last probe has found to shrink.
-    var probedEnd = 0
+    private(set) var probedEnd = 0
     /// The id of the dictionary that the last successful probe chose.
-    var dictionaryID = ValueDictionary.empty.id
-    var training = TrainingSchedule()
+    private(set) var dictionaryID = ValueDictionary.empty.id
+    private var training = TrainingSchedule()
     /// The store's next serial number when a write last found nothing to compress. Writes look
     /// again after the next new segment or tick.
     var exhaustedAt: UInt64 = 0
     /// The store's next serial number when the worker last asked for a job.
     var searchedAt: UInt64 = 0
     /// The bytes that may still be compressed without another probe.
-    var trustedBytes = 0
+    private var trustedBytes = 0
     /// The compressor of the last batch, which has prepared its dictionary; nil while a job has it.
-    var idleCompressor: BlockCompressor?
+    private var idleCompressor: BlockCompressor?
     /// Whether a segment could not be allocated since the last tick.
     var isPaused = false
     var inlineBytes: UInt64 = 0
-    var ticks = 0
+    private(set) var ticks = 0
 
     /// The segment bytes that one probe covers.
     static let probeBytes = 4 << 20
@@ -61,15 +61,60 @@ struct CompressionState {
     /// How many bytes of records can be passed over in the time that compressing one takes.
     static let scanSpeedup = 64
 
+    /// Whether the next probe trains a dictionary.
+    var trains: Bool { training.isDue }
+
+    /// Returns the segment being compressed; 0 if there is none or it has left memory.
+    @inline(__always)
+    func victim(in segments: borrowing SegmentTable) -> Int {
+        let number = segments.number(victim.number, ifSerialIs: victim.serial)
+        return number != 0 && segments.states[number].isCold ? 0 : number
+    }
+
+    mutating func begin(_ number: Int, serial: UInt64) {
+        (victim, probedEnd) = ((number, serial), 0)
+    }
+
+    mutating func tick() { (ticks, exhaustedAt) = (ticks + 1, 0) }
+
+    mutating func releaseCompressor() { idleCompressor = nil }
+
+    /// Counts a range as probed, if it is new and the last probe is still trusted.
+    mutating func trust(_ range: Range<Int>) {
+        if range.lowerBound >= probedEnd, trustedBytes > 0 { probedEnd = range.upperBound }
+    }
+
+    /// Records a probe that has found the dictionary `id`.
+    mutating func recordSuccess(
+        _ probe: CompressionJob.Result, with id: UInt32, isNew: Bool, isEvicting: Bool
+    ) {
+        training.recordSuccess(of: probe.valueBytes, hasImproved: isNew)
+        (dictionaryID, probedEnd) = (id, probe.end)
+        // A cache compresses without end, and probing all of it would double the cost.
+        trustedBytes = isEvicting ? 8 * probe.valueBytes : 0
+    }
+
+    /// Records a probe whose values did not shrink. Returns false if it should be repeated.
+    mutating func recordFailure(_ probe: CompressionJob.Result) -> Bool {
+        training.recordFailure(of: probe.valueBytes)
+    }
+
+    mutating func endBatch(returning compressor: BlockCompressor, hasShrunk: Bool) {
+        idleCompressor = compressor
+        if !hasShrunk { trustedBytes = 0 }
+    }
+
     /// Makes the next job a probe that trains a dictionary.
     mutating func forgetDictionary() {
         (dictionaryID, probedEnd, training) = (ValueDictionary.empty.id, 0, TrainingSchedule())
         (trustedBytes, idleCompressor) = (0, nil)
     }
 
-    mutating func takeCompressor(for dictionary: BlockDictionary, isFast: Bool)
+    /// Returns the compressor for a batch of `bytes`.
+    mutating func beginBatch(of bytes: Int, with dictionary: BlockDictionary, isFast: Bool)
         -> BlockCompressor
     {
+        trustedBytes -= bytes
         if let idle = idleCompressor.take(), idle.dictionary === dictionary,
             idle.isFast == isFast
         {
@@ -112,5 +157,11 @@ struct TrainingSchedule {
             remainingBytes = interval
         }
         remainingBytes -= bytes
+    }
+}
+
+extension SegmentState {
+    var awaitsCompression: Bool {
+        holdsFullRecords && !isCold && compression.examined < (isOpen ? compression.ready : tail)
     }
 }

@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// Eviction counters since startup, by cause.
 package struct EvictionCounts: Hashable, Sendable {
@@ -23,49 +23,38 @@ package struct EvictionCounts: Hashable, Sendable {
 struct EvictionScanState {
     /// The number of the segment being scanned; 0 for none. `serial` detects reuse of the number,
     /// and `position` is the scan offset.
-    var victim = 0
-    var serial: UInt64 = 0
-    var position = 0
-    /// The eviction work still owed for recent writes, in segment bytes to scan.
-    var debt = 0
+    private var victim = 0
+    private var serial: UInt64 = 0
+    private(set) var position = 0
+    private var debt = WorkDebt()
     /// The segment bytes scanned since memory use rose above the hard threshold.
-    var urgentBytes = 0
-    var mode: EvictionMode
+    private var urgentBytes = 0
+    private(set) var mode: EvictionMode
+    /// The bytes that clients have written to a store that was half full, as a sum that decays
+    /// within a few seconds.
+    private(set) var recentBytes = 0
+    /// The bytes still to evict for another owner.
+    private(set) var requestedBytes = 0
+    /// The bytes of the chunks that await deletion, because `volatile-s3fifo` evicted their root.
+    private(set) var orphanedBytes = 0
+    /// Whether this node makes the eviction decisions for a partition, indexed by partition number.
+    private var isDecider = [Bool](repeating: true, count: Partition.count)
+    /// The serials of the segments that hold no candidate, by number.
+    private var skippedSegments: [Int: UInt64] = [:]
+    private(set) var evicted = TurnoverMeter()
+    var written = TurnoverMeter()
     var counts = EvictionCounts()
     var history: EvictionHistory
     var ghosts = GhostQueue()
-    /// The bytes that clients have written to a store that was half full, as a sum that decays
-    /// within a few seconds.
-    var recentBytes = 0
-    var written = TurnoverMeter()
-    var evicted = TurnoverMeter()
-    /// The bytes still to evict for another owner.
-    var requestedBytes = 0
-    /// The bytes of the chunks that await deletion, because `volatile-s3fifo` evicted their root.
-    var orphanedBytes = 0
-    /// Whether this node makes the eviction decisions for a partition, indexed by partition number.
-    var isDecider = [Bool](repeating: true, count: Partition.count)
-    /// Encoded `PeerEvictionNotice`s waiting to be sent to the other owners; see
-    /// `takeEvictionNotices`.
-    var pendingNotices: [UInt8] = []
-    var notifiesOwners = false
-    /// Batches of notices that wait to be logged; see `takeUnloggedEvictions`.
-    var unloggedNotices: [[UInt8]] = []
-    /// The serials of the segments that hold no candidate, by number.
-    var skippedSegments: [Int: UInt64] = [:]
+    var notices = EvictionNotices()
     var time = GrepvineTime(milliseconds: 0)
 
     /// The number of scans after which even the most popular record is evicted.
-    static let maxPasses = 4
+    private static let maxPasses = 4
     /// The bytes that eviction scans per byte written. The urgent ratio completes `maxPasses`
     /// between the hard threshold and the capacity.
-    static let scanRatio = 8
-    static let urgentScanRatio = 64 * maxPasses
-    static let batchBytes = 16 << 10
-    /// The limit of `pendingNotices` in bytes. Eviction pauses while it is reached.
-    static let maxNoticeBytes = 256 << 10
-    /// The size at which a batch for the log ends, so that it needs no file of its own.
-    private static let logBatchBytes = 2 << 10
+    private static let scanRatio = 8
+    private static let urgentScanRatio = 64 * maxPasses
 
     init(_ configuration: StoreConfiguration) {
         mode = configuration.spills ? .spilling : .evicting
@@ -77,59 +66,126 @@ struct EvictionScanState {
             preallocate: configuration.evicts && !configuration.evictsOnlyExpiring)
     }
 
-    var canQueueNotice: Bool { pendingNotices.count < Self.maxNoticeBytes }
-
-    mutating func queueNotice(
-        _ key: UnsafeRawBufferPointer, _ version: GrepvineVersion, expiry: GrepvineTime? = nil
-    ) {
-        guard notifiesOwners else { return }
-        PeerEvictionNotice.append(key, version, expiry: expiry, to: &pendingNotices)
+    /// Changes the mode, and abandons the scan.
+    mutating func setMode(_ mode: EvictionMode) {
+        (self.mode, victim, skippedSegments) = (mode, 0, [:])
     }
 
-    mutating func queueForLog(_ key: UnsafeRawBufferPointer, _ version: GrepvineVersion) {
-        if unloggedNotices.last?.count ?? .max >= Self.logBatchBytes { unloggedNotices.append([]) }
-        PeerEvictionNotice.append(key, version, to: &unloggedNotices[unloggedNotices.count - 1])
+    func decides(_ hash: KeyHash) -> Bool { isDecider[hash.tableNumber] }
+
+    mutating func decide(for partitions: [Partition]) {
+        if partitions.contains(where: { !isDecider[Int($0.number)] }) {
+            (skippedSegments, urgentBytes) = ([:], 0)
+        }
+        for number in 0..<Partition.count { isDecider[number] = false }
+        for partition in partitions { isDecider[Int(partition.number)] = true }
+    }
+
+    /// Returns the number of the segment being scanned; 0 if there is none or it has been freed.
+    @inline(__always)
+    func victim(in segments: borrowing SegmentTable) -> Int {
+        segments.number(victim, ifSerialIs: serial)
+    }
+
+    /// Starts on the next segment, and returns its number; nil if there is no candidate.
+    mutating func beginScan(in segments: borrowing SegmentTable) -> Int? {
+        guard
+            let number = segments.nextToEvict(
+                isSpilling: mode == .spilling, smallShare: ghosts.smallQueueShare,
+                skipping: skippedSegments)
+        else { return nil }
+        (victim, serial, position) = (number, segments.states[number].serial, 0)
+        // The scan undoes this when it finds a candidate.
+        if mode != .spilling { skippedSegments[number] = serial }
+        return number
+    }
+
+    mutating func resume(at offset: Int) { position = offset }
+
+    mutating func endScan() { victim = 0 }
+
+    /// Notes that a segment has a record that may be evicted.
+    mutating func didFindCandidate(in number: Int) {
+        if !skippedSegments.isEmpty { skippedSegments[number] = nil }
+    }
+
+    mutating func didScan(_ bytes: Int, isUrgent: Bool) {
+        urgentBytes = isUrgent ? urgentBytes + bytes : 0
+    }
+
+    /// Returns whether urgent scans have passed over all records often enough to evict any of them.
+    func isStuck(liveBytes: Int) -> Bool { urgentBytes > Self.maxPasses * liveBytes }
+
+    /// Counts a write that needs room. Returns the bytes to scan now, if any.
+    mutating func charge(_ size: Int, isUrgent: Bool) -> Int? {
+        debt.add(size * (isUrgent ? Self.urgentScanRatio : Self.scanRatio))
+    }
+
+    mutating func didFindRoom() { (debt, urgentBytes) = (WorkDebt(), 0) }
+
+    mutating func willWrite(_ bytes: Int) { recentBytes += bytes }
+
+    mutating func request(_ bytes: Int) { requestedBytes = max(requestedBytes, bytes) }
+
+    mutating func willEvict(_ bytes: Int) {
+        evicted.record(bytes)
+        requestedBytes = max(0, requestedBytes - bytes)
+    }
+
+    /// Counts chunks that have lost their root, or their deletion if `bytes` is negative.
+    mutating func countOrphans(_ bytes: Int) { orphanedBytes = max(0, orphanedBytes + bytes) }
+
+    mutating func tick(capacity: Int) {
+        recentBytes = recentBytes / 32 * 31
+        written.tick(capacity: capacity)
+        evicted.tick(capacity: capacity)
+        requestedBytes = requestedBytes / 8 * 7
+        orphanedBytes = orphanedBytes / 32 * 31
     }
 }
 
-/// The encoding of one eviction decision for other owners: timestamp, origin, key length, expiry
-/// and key. Only `volatile-s3fifo` sends an expiry, and the notice then describes a tombstone.
-package enum PeerEvictionNotice {
-    static let headerSize = 26
+/// The policy for values that were not read recently, when a store nears its memory limit.
+package enum EvictionMode: Sendable {
+    case evicting
+    /// Values leave memory but remain readable from the log.
+    case spilling
+    /// Values stay in memory, and writes are rejected at the limit.
+    case paused
+}
 
-    package static func append(
-        _ key: UnsafeRawBufferPointer, _ version: GrepvineVersion, expiry: GrepvineTime? = nil,
-        to bytes: inout [UInt8]
-    ) {
-        let time = expiry?.milliseconds ?? 0
-        withUnsafeBytes(of: version.clock.rawValue.littleEndian) { bytes.append(contentsOf: $0) }
-        withUnsafeBytes(of: version.origin.littleEndian) { bytes.append(contentsOf: $0) }
-        withUnsafeBytes(of: UInt16(key.count).littleEndian) { bytes.append(contentsOf: $0) }
-        withUnsafeBytes(of: time.littleEndian) { bytes.append(contentsOf: $0) }
-        bytes.append(contentsOf: key)
+extension SegmentTable {
+    /// Returns the next segment to scan for eviction: the oldest sealed one of the small queue if
+    /// that queue holds over its share of the live bytes, otherwise of the main queue. Falls back
+    /// to the other queue; nil if there is no candidate.
+    fileprivate func nextToEvict(
+        isSpilling: Bool, smallShare: Double, skipping skipped: [Int: UInt64]
+    ) -> Int? {
+        var (newBytes, skippedBytes) = (0, 0)
+        var oldest: (new: Int?, main: Int?)
+        for number in states.indices
+        where states[number].holdsFullRecords && !states[number].isCold
+            && !(isSpilling && states[number].queue == .unspillable)
+        {
+            let state = states[number]
+            guard skipped[number] != state.serial else {
+                skippedBytes += state.liveBytes
+                continue
+            }
+            if state.isInSmallQueue { newBytes += state.liveBytes }
+            guard !state.isOpen else { continue }
+            if state.queue == .main {
+                if isEarlier(number, oldest.main) { oldest.main = number }
+            } else if isEarlier(number, oldest.new) {
+                oldest.new = number
+            }
+        }
+        let hasTooManyNew =
+            Double(newBytes) > smallShare
+            * Double(totals.usedBytes - totals.deadBytes - skippedBytes)
+        return hasTooManyNew ? oldest.new ?? oldest.main : oldest.main ?? oldest.new
     }
 
-    /// Decodes the first notice in `bytes` and returns it with its encoded size; nil if it is
-    /// truncated or invalid.
-    package static func first(
-        of bytes: UnsafeRawBufferPointer
-    ) -> (key: UnsafeRawBufferPointer, version: GrepvineVersion, expiry: GrepvineTime?, size: Int)?
-    {
-        guard bytes.count > headerSize else { return nil }
-        func load<Field: FixedWidthInteger & BitwiseCopyable>(
-            _ offset: Int, as field: Field.Type
-        ) -> Field {
-            Field(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: field))
-        }
-        let (length, time) = (Int(load(16, as: UInt16.self)), load(18, as: Int64.self))
-        guard length > 0, bytes.count >= headerSize + length, time >= 0 else { return nil }
-        let version = GrepvineVersion(
-            clock: HybridTimestamp(rawValue: load(0, as: UInt64.self)),
-            origin: load(8, as: UInt64.self)
-        )
-        let key = UnsafeRawBufferPointer(rebasing: bytes[headerSize..<headerSize + length])
-        return (
-            key, version, time == 0 ? nil : GrepvineTime(milliseconds: time), headerSize + length
-        )
+    private func isEarlier(_ number: Int, _ other: Int?) -> Bool {
+        other.map { states[number].queuePosition < states[$0].queuePosition } ?? true
     }
 }

@@ -223,3 +223,41 @@ extension KeyHash {
     /// fingerprint.
     static let maxDepth = 54 - 16
 }
+
+extension KeyIndex {
+    /// Returns the page that covers the hash `bits`, and the first hash after that page (nil at the
+    /// end of the hash space).
+    func pageRange(at bits: UInt64) -> (page: IndexPage, next: UInt64?) {
+        let page = page(KeyHash(bits: bits))
+        let span: UInt64 = 1 << (54 - UInt64(page.depth))
+        let next = (bits & ~(span - 1)) &+ span
+        return (page, next == 0 ? nil : next)
+    }
+
+    /// Visits the address of every record whose slot matches the hash's fingerprint.
+    func forEachCandidate(for hash: KeyHash, _ visit: (RecordAddress) -> Void) {
+        _ = firstSlot(of: hash) { address in
+            visit(address)
+            return false
+        }
+    }
+
+    /// Visits every occupied slot of a partition. The visitor must not modify the index.
+    ///
+    /// - Parameter bases: If given, records are prefetched for a visitor that reads them.
+    func forEachSlot(
+        in partition: Partition, prefetchingFrom bases: SegmentBaseAddresses? = nil,
+        _ visit: (UnsafeMutablePointer<UInt64>) -> Void
+    ) {
+        let first = UInt64(partition.number) << 54
+        var position: UInt64? = first
+        while let start = position, start >> 54 == UInt64(partition.number) {
+            let (page, next) = pageRange(at: start)
+            if let bases { page.prefetchRecords(bases) }
+            if let slots = page.slots {
+                for number in 0..<page.slotCount where slots[number] != 0 { visit(slots + number) }
+            }
+            position = next
+        }
+    }
+}

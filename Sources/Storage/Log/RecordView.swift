@@ -202,3 +202,10 @@ package struct RecordView {
         return UInt64(littleEndian: last) &>> (contentEnd % 8 * 8) == UInt8(ascii: "\n")
     }
 }
+
+extension RecordView {
+    var hasExpiry: Bool { expiryMilliseconds != 0 }
+
+    /// Whether this is the tombstone of an explicit delete rather than of an expired value.
+    var isDeleted: Bool { isTombstone && !hasExpiry }
+}

@@ -98,3 +98,17 @@ extension RecordWriter.Source {
     /// stored as 1.
     var storedExpiry: Int64 { expiry.map { max(1, $0.milliseconds) } ?? 0 }
 }
+
+extension Record {
+    func withSource<Result>(_ body: (RecordWriter.Source) -> Result) -> Result {
+        let partition = Partition(of: key)
+        return key.bytes.withUnsafeBytes { key in
+            value.withUnsafeBytes { value in
+                body(
+                    RecordWriter.Source(
+                        key: key, version: version, kind: kind, expiry: expiry,
+                        contentType: contentType, partition: partition, value: value))
+            }
+        }
+    }
+}

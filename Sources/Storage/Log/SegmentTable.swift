@@ -20,27 +20,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     let maxSegmentSize: Int
     let firstSegmentSize: Int
 
-    private(set) var count = 0
-    /// The total and dead bytes of segments spilled to disk. The other byte counters cover memory
-    /// only.
-    private(set) var cold = (bytes: 0, dead: 0)
-    /// The bytes of all records in memory segments, live or dead.
-    private(set) var usedBytes = 0
-    private(set) var deadBytes = 0
-    /// The bytes mapped for memory segments, including a freed one that is retained for reuse.
-    private(set) var mappedBytes = 0
-    /// The bytes used by dead-record bitmaps.
-    private(set) var bitmapBytes = 0
-    /// The bytes of live and dead records in sealed segments, which are the ones eligible for
-    /// compaction.
-    private(set) var sealedBytes = 0
-    private(set) var sealedDeadBytes = 0
-    /// The number of sealed segments that are more than half dead.
-    private(set) var mostlyDeadCount = 0
-    /// The bytes of memory used by search indexes.
-    private(set) var searchIndexBytes = 0
-    /// The bytes of the live records that search indexes cover, in memory or on disk.
-    private(set) var indexedBytes = 0
+    private(set) var totals = SegmentTotals()
     private var lastSerial: UInt64 = 0
     /// The write-ahead log; nil if the store is not persistent.
     private(set) var segmentLog: (any WriteAheadLogStorage)?
@@ -54,8 +34,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private(set) var freed: [UInt64] = []
     private var lastQueuePosition: UInt64 = 0
     /// The huge page that appends will reach next, until the caller takes it for prefaulting.
-    var upcoming: HugePageToPrefault?
-    var usesHugePages = true
+    private var upcoming: HugePageToPrefault?
+    private var usesHugePages = true
 
     init(maxSegmentSize: Int, firstSegmentSize: Int) {
         self.maxSegmentSize = maxSegmentSize
@@ -68,6 +48,24 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// Records larger than this get a dedicated segment, so that sealing a segment wastes little
     /// space.
     private var maxSharedRecordSize: Int { maxSegmentSize / 8 }
+
+    mutating func takeUpcomingPage() -> HugePageToPrefault? {
+        usesHugePages ? upcoming.take() : nil
+    }
+
+    mutating func use(hugePages: Bool) {
+        guard hugePages != usesHugePages else { return }
+        (usesHugePages, upcoming) = (hugePages, nil)
+        for state in states where hugePages ? !state.isCold : state.isOpen {
+            state.segment?.use(hugePages: hugePages)
+        }
+    }
+
+    /// Returns the number of a segment, or 0 if it has been freed and the number may be reused.
+    @inline(__always)
+    func number(_ number: Int, ifSerialIs serial: UInt64) -> Int {
+        number != 0 && states[number].serial == serial ? number : 0
+    }
 
     /// Prefetches the bitmap word that `markDead` will write.
     @inline(__always)
@@ -121,7 +119,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         guard !isPersistent, isKnownUniquelyReferenced(&states[number].segment),
             address.offset >= states[number].searchIndex?.covered ?? 0
         else { return false }
-        states[number].indexing.overwritten += size
+        states[number].indexing.didOverwrite(size)
         states[number].compression.wasOverwritten = true
         states[number].segment?.memo?.clear(at: address.offset)
         return true
@@ -131,6 +129,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// returns whether it did.
     mutating func markDead(_ address: RecordAddress, _ size: Int) -> Bool {
         let number = address.segment
+        costlyInvariant(
+            !states[number].isFree && !states[number].dead.contains(address.offset), rule: "W6",
+            "the record at \(address) is freed once")
         if states[number].indexedBytes > 0,
             address.offset < states[number].searchIndex?.covered ?? 0
         {
@@ -139,28 +140,30 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         guard !states[number].isCold else { return markDeadOnDisk(address, size) }
         let wasMostlyDead = states[number].isMostlyDead
         states[number].deadBytes += size
-        deadBytes += size
+        totals.deadBytes += size
         if !states[number].isOpen {
-            sealedDeadBytes += size
-            if !wasMostlyDead, states[number].isMostlyDead { mostlyDeadCount += 1 }
+            totals.sealedDeadBytes += size
+            if !wasMostlyDead, states[number].isMostlyDead { totals.mostlyDeadCount += 1 }
             if states[number].deadBytes == states[number].tail {
                 free(number)
                 return true
             }
         }
-        bitmapBytes += states[number].dead.insert(address.offset, capacity: states[number].capacity)
+        totals.bitmapBytes += states[number].dead.insert(
+            address.offset, capacity: states[number].capacity)
         return false
     }
 
     private mutating func markDeadOnDisk(_ address: RecordAddress, _ size: Int) -> Bool {
         let number = address.segment
         states[number].deadBytes += size
-        cold.dead += size
+        totals.coldDeadBytes += size
         guard states[number].deadBytes < states[number].tail else {
             free(number)
             return true
         }
-        bitmapBytes += states[number].dead.insert(address.offset, capacity: states[number].capacity)
+        totals.bitmapBytes += states[number].dead.insert(
+            address.offset, capacity: states[number].capacity)
         return false
     }
 
@@ -168,21 +171,29 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         change(&states[number].compression)
     }
 
-    /// Modifies a segment's search indexing state.
-    mutating func update(_ number: Int, _ change: (inout SegmentIndexingActivity) -> Void) {
-        change(&states[number].indexing)
+    mutating func tickIndexing() {
+        for number in states.indices where !states[number].isFree {
+            let (tail, deadBytes) = (states[number].tail, states[number].deadBytes)
+            states[number].indexing.tick(tail: tail, deadBytes: deadBytes)
+        }
+    }
+
+    /// Notes that there was no memory for a segment's search index.
+    mutating func discard(_ index: SerializedSearchIndex, of number: Int) {
+        states[number].indexing.didDiscard(indexOf: index.footprint)
     }
 
     /// Sets a segment's search index, replacing any previous one.
     mutating func attach(_ index: SerializedSearchIndex, to number: Int) {
-        searchIndexBytes += index.footprint - (states[number].searchIndex?.footprint ?? 0)
+        totals.searchIndexBytes += index.footprint - (states[number].searchIndex?.footprint ?? 0)
         states[number].searchIndex = index
+        states[number].indexing.didAttachIndex()
         states[number].segment?.memo?.clear()
         setIndexedBytes(max(0, index.covered - states[number].deadBytes), of: number)
     }
 
     private mutating func setIndexedBytes(_ bytes: Int, of number: Int) {
-        indexedBytes += bytes - exchange(&states[number].indexedBytes, with: bytes)
+        totals.indexedBytes += bytes - exchange(&states[number].indexedBytes, with: bytes)
     }
 
     mutating func removeAll() {
@@ -193,10 +204,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         freeNumbers = []
         spare = nil
         open = InlineArray(repeating: 0)
-        cold = (0, 0)
-        (count, usedBytes, deadBytes, mappedBytes) = (0, 0, 0, 0)
-        (bitmapBytes, sealedBytes, sealedDeadBytes, mostlyDeadCount) = (0, 0, 0, 0)
-        (searchIndexBytes, indexedBytes) = (0, 0)
+        totals = SegmentTotals()
     }
 
     mutating func allocate(_ size: Int, from number: Int) -> RecordAddress {
@@ -212,8 +220,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         {
             upcoming = page
         }
-        usedBytes += size
-        if !states[number].isOpen { sealedBytes += size }
+        totals.usedBytes += size
+        if !states[number].isOpen { totals.sealedBytes += size }
         return RecordAddress(segment: number, offset: offset)
     }
 
@@ -287,14 +295,11 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     private mutating func seal(_ number: Int) {
         guard number != 0 else { return }
-        states[number].isOpen = false
-        sealedBytes += states[number].tail
-        sealedDeadBytes += states[number].deadBytes
-        if states[number].isMostlyDead { mostlyDeadCount += 1 }
+        change(number) { $0.isOpen = false }
         if states[number].deadBytes == states[number].tail { free(number) }
     }
 
-    mutating func add(
+    private mutating func add(
         _ segment: MemorySegment?, _ queue: SegmentCategory, _ mayUseReserve: Bool
     ) -> Int? {
         guard let segment else { return nil }
@@ -324,8 +329,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         states[number].serial = serial
         states[number].queue = queue
         bases.pointers[number] = segment.base
-        mappedBytes += segment.footprint
-        count += 1
+        totals.count(states[number], by: 1)
         return number
     }
 
@@ -342,25 +346,36 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private mutating func free(_ number: Int) {
         var state = SegmentState()
         swap(&state, &states[number])
+        invariant(
+            !state.isFree && !state.isOpen, "segment \(number) is freed once, after it was sealed")
         if isPersistent, state.holdsFullRecords { freed.append(state.serial) }
         if state.hasUnpersistedBytes { unpersisted.end(number, at: state.tail) }
         bases.pointers[number] = nil
         freeNumbers.append(number)
-        count -= 1
-        bitmapBytes -= state.dead.bytes
-        searchIndexBytes -= state.searchIndex?.footprint ?? 0
-        guard !state.isCold else {
-            cold.bytes -= state.tail
-            cold.dead -= state.deadBytes
-            return
-        }
-        usedBytes -= state.tail
-        deadBytes -= state.deadBytes
-        sealedBytes -= state.tail
-        sealedDeadBytes -= state.deadBytes
-        if state.isMostlyDead { mostlyDeadCount -= 1 }
-        mappedBytes -= state.segment?.footprint ?? 0
-        if state.serial >= firstReusableSerial { retainAsSpare(state.segment) }
+        totals.count(state, by: -1)
+        if !state.isCold, state.serial >= firstReusableSerial { retainAsSpare(state.segment) }
+        auditTotals(after: state.serial)
+    }
+
+    /// Changes a segment in a way that affects several totals.
+    private mutating func change(_ number: Int, _ body: (inout SegmentState) -> Void) {
+        totals.count(states[number], by: -1)
+        body(&states[number])
+        totals.count(states[number], by: 1)
+    }
+
+    /// Compares the totals with a recount, so rarely that each call costs about eight segments.
+    private func auditTotals(after serial: UInt64) {
+        costlyInvariant(
+            serial % UInt64(states.count / 8 + 1) != 0 || totals == recountedTotals, rule: "W6",
+            "the segments take \(recountedTotals), but are counted as \(totals)")
+    }
+
+    private var recountedTotals: SegmentTotals {
+        var recount = SegmentTotals()
+        for state in states where !state.isFree { recount.count(state, by: 1) }
+        recount.mappedBytes += spare?.footprint ?? 0
+        return recount
     }
 
     /// Retains a freed segment as the spare if it is full-sized.
@@ -370,7 +385,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         else { return }
         spare = segment
         spareAge = 0
-        mappedBytes += segment.footprint
+        totals.mappedBytes += segment.footprint
     }
 
     /// Releases the spare (a freed segment retained for reuse) after about five seconds, along with
@@ -383,14 +398,14 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         releaseSpare()
     }
 
-    mutating func releaseSpare() { mappedBytes -= spare.take()?.footprint ?? 0 }
+    mutating func releaseSpare() { totals.mappedBytes -= spare.take()?.footprint ?? 0 }
 
     /// Returns the size of the next segment. Sizes grow with the data already stored, so that a
     /// small store uses little memory.
     private func newSegmentSize(for size: Int) -> Int {
         let minSize = size + MemorySegment.padding
         return size > maxSharedRecordSize
-            ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, usedBytes)))
+            ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, totals.usedBytes)))
     }
 
     /// Appends a copy of a record or a stub. Returns nil if there is no space.
@@ -462,15 +477,8 @@ extension SegmentTable {
             !state.hasUnpersistedBytes,
             segmentLog.spill(state.serial, segment)
         else { return false }
-        mappedBytes -= segment.footprint
-        usedBytes -= state.tail
-        deadBytes -= state.deadBytes
-        sealedBytes -= state.tail
-        sealedDeadBytes -= state.deadBytes
-        if state.isMostlyDead { mostlyDeadCount -= 1 }
-        states[number].isCold = true
-        cold.bytes += state.tail
-        cold.dead += state.deadBytes
+        change(number) { $0.isCold = true }
+        auditTotals(after: state.serial)
         return true
     }
 
@@ -479,15 +487,7 @@ extension SegmentTable {
     mutating func adopt(_ persisted: PersistedSegment) -> Int? {
         lastSerial = max(lastSerial, persisted.serial)
         guard let number = add(persisted.segment, persisted.serial, .main) else { return nil }
-        states[number].tail = persisted.tail
-        guard !persisted.isCold else {
-            mappedBytes -= persisted.segment.footprint
-            states[number].isCold = true
-            cold.bytes += persisted.tail
-            return number
-        }
-        usedBytes += persisted.tail
-        sealedBytes += persisted.tail
+        change(number) { ($0.tail, $0.isCold) = (persisted.tail, persisted.isCold) }
         return number
     }
 
@@ -552,11 +552,69 @@ extension SegmentTable {
     }
 
     /// Writes a marker to the open segment for new records, which must have room for it.
-    mutating func append(_ marker: LogMarker) {
+    private mutating func append(_ marker: LogMarker) {
         marker.record.withSource { source in
             let address = allocate(source.size, from: open[SegmentCategory.new.rawValue])
             RecordWriter.write(source, at: bases.pointer(address))
             _ = markDead(address, source.size)
         }
+    }
+}
+
+extension SegmentTable {
+    func hasValidStub(at address: RecordAddress) -> Bool {
+        guard states[address.segment].queue == .stubs else { return false }
+        let record = bases.record(address)
+        return record.footprint <= writtenBytes(at: address).count && record.isValidStub
+    }
+
+    /// Returns the bytes from an address to the tail of its segment.
+    func writtenBytes(at address: RecordAddress) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(
+            start: bases.pointer(address), count: states[address.segment].tail - address.offset)
+    }
+}
+
+/// The sums over a table's segments, from which the store knows its use of memory (rule W6).
+struct SegmentTotals: Equatable {
+    fileprivate(set) var count = 0
+    /// The total and dead bytes of segments spilled to disk. The other byte counters cover memory
+    /// only.
+    fileprivate(set) var coldBytes = 0
+    fileprivate(set) var coldDeadBytes = 0
+    /// The bytes of all records in memory segments, live or dead.
+    fileprivate(set) var usedBytes = 0
+    fileprivate(set) var deadBytes = 0
+    /// The bytes mapped for memory segments, including a freed one that is retained for reuse.
+    fileprivate(set) var mappedBytes = 0
+    /// The bytes used by dead-record bitmaps.
+    fileprivate(set) var bitmapBytes = 0
+    /// The bytes of live and dead records in sealed segments, which are the ones eligible for
+    /// compaction.
+    fileprivate(set) var sealedBytes = 0
+    fileprivate(set) var sealedDeadBytes = 0
+    /// The number of sealed segments that are more than half dead.
+    fileprivate(set) var mostlyDeadCount = 0
+    /// The bytes of memory used by search indexes.
+    fileprivate(set) var searchIndexBytes = 0
+    /// The bytes of the live records that search indexes cover, in memory or on disk.
+    fileprivate(set) var indexedBytes = 0
+
+    /// Adds a segment (1) or removes it (-1).
+    fileprivate mutating func count(_ state: SegmentState, by sign: Int) {
+        let (bytes, dead) = (sign * state.tail, sign * state.deadBytes)
+        count += sign
+        bitmapBytes += sign * state.dead.bytes
+        searchIndexBytes += sign * (state.searchIndex?.footprint ?? 0)
+        indexedBytes += sign * state.indexedBytes
+        guard !state.isCold else {
+            (coldBytes, coldDeadBytes) = (coldBytes + bytes, coldDeadBytes + dead)
+            return
+        }
+        mappedBytes += sign * (state.segment?.footprint ?? 0)
+        (usedBytes, deadBytes) = (usedBytes + bytes, deadBytes + dead)
+        guard !state.isOpen else { return }
+        (sealedBytes, sealedDeadBytes) = (sealedBytes + bytes, sealedDeadBytes + dead)
+        if state.isMostlyDead { mostlyDeadCount += sign }
     }
 }

@@ -139,14 +139,14 @@ package struct SegmentRestoreResult: Sendable {
     }
 
     /// Extends the last corrupt range to a record whose dictionary is lost.
-    fileprivate mutating func addUnreadable(_ record: RecordView, of segment: PersistedSegment) {
+    mutating func addUnreadable(_ record: RecordView, of segment: PersistedSegment) {
         let offset = segment.offset(of: record)
         let last = corrupt.count > segment.corrupt.count ? corrupt.popLast() : nil
         corrupt.append((last?.lowerBound ?? offset)..<offset + record.size)
     }
 
     /// Adds a record to the result. Returns false for a metadata record, which belongs to no key.
-    fileprivate mutating func add(_ record: RecordView) -> Bool {
+    mutating func add(_ record: RecordView) -> Bool {
         guard record.contentType != .metadataRecord else {
             // A metadata record with sequence number 0 is a `LogMarker`.
             if record.clock.rawValue > 0 {
@@ -160,186 +160,6 @@ package struct SegmentRestoreResult: Sendable {
     }
 }
 
-extension RecordStore {
-    /// Attaches the write-ahead log. Every segment created from now on is persisted.
-    package mutating func persist(with segmentLog: any WriteAheadLogStorage) {
-        segments.persist(with: segmentLog)
-    }
-
-    /// Takes over the log from a previous store. The segments in `freed` become deletable, and new
-    /// serial numbers start no lower than `next`.
-    package mutating func inheritLog(freed: [UInt64], next: UInt64) {
-        segments.inheritLog(freed: freed, next: next)
-    }
-
-    package var segmentLog: (any WriteAheadLogStorage)? { segments.segmentLog }
-
-    /// Whether anything was appended since the last `drainUnpersisted`.
-    package var hasUnpersisted: Bool { segments.hasUnpersisted }
-
-    /// Passes all bytes appended since the last call to `body`, to be written to the log.
-    package mutating func drainUnpersisted(
-        _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
-    ) {
-        segments.drainUnpersisted(body)
-    }
-
-    /// Appends a metadata record for the node's next boot. The record belongs to no key and is
-    /// marked dead at once, so readers never see it. Returns false if there is no space.
-    package mutating func persist(metadata value: [UInt8], number: UInt64) -> Bool {
-        Self.metadataRecord(value, number: number).withSource { source in
-            guard let address = segments.append(source.size, mayUseReserve: true) else {
-                return false
-            }
-            RecordWriter.write(source, at: segments.bases.pointer(address))
-            markDead(address, source.size)
-            return true
-        }
-    }
-
-    private static func metadataRecord(_ value: [UInt8], number: UInt64) -> Record {
-        let version = GrepvineVersion(clock: HybridTimestamp(rawValue: number), origin: 0)
-        return Record(
-            key: metadataKey, version: version, contentType: .metadataRecord, value: value)
-    }
-
-    private static let metadataKey = GrepvineKey(Array("@n".utf8))
-
-    package var hasFreed: Bool { !segments.freed.isEmpty }
-
-    /// Returns the serial numbers of segments freed since the last call. Delete them from the log
-    /// only after the current dead-record bitmaps (`deadRecords`) are durable; otherwise a restart
-    /// could revive an old value once the record that replaced or deleted it is gone.
-    package mutating func takeFreed() -> [UInt64] { segments.takeFreed() }
-
-    /// The dead-record bitmap of every persisted segment by serial number, including segments with
-    /// no dead records.
-    package var deadRecords: [UInt64: DeadRecordBitmap] {
-        dictionaries.files.reduce(into: segments.deadRecords) { $0[$1] = DeadRecordBitmap() }
-    }
-
-    /// The serial number of the next segment, which is higher than all used so far.
-    package var nextSerial: UInt64 { segments.nextSerial }
-
-    /// The position at which the log ends once all appended bytes have been written.
-    package var logEnd: LogPosition { segments.logEnd }
-
-    /// Notes in the log that it has been synced up to a position.
-    package mutating func recordSync(upTo position: LogPosition) {
-        segments.recordSync(upTo: position)
-    }
-
-    /// Preallocates the key index for the number of keys about to be restored.
-    package mutating func reserve(_ keys: Int) { index.reserve(keys) }
-
-    /// Restores a segment from a previous boot, without copying it where possible. Segments may be
-    /// adopted in any order: the highest version of each key wins.
-    package mutating func adopt(_ persisted: PersistedSegment, dead: DeadRecordBitmap)
-        -> SegmentRestoreResult
-    {
-        let dead = persisted.addingIncompleteBatches(to: dead)
-        var outcome = SegmentRestoreResult()
-        outcome.corrupt = persisted.corrupt
-        outcome.tornBytes = persisted.tornBytes
-        let isPatched = persisted.corrupt.allSatisfy { padCorruptRange($0, of: persisted) }
-        guard isPatched, persisted.tail > 0, let number = segments.adopt(persisted) else {
-            // The segment cannot be used in place, so copy its valid records to new segments.
-            for record in persisted.records {
-                guard !dead.contains(persisted.offset(of: record)), outcome.add(record) else {
-                    continue
-                }
-                if let record = original(of: record) {
-                    _ = merge(record, hash: index.hash(of: record), isCopy: true)
-                } else {
-                    outcome.addUnreadable(record, of: persisted)
-                }
-            }
-            segments.discard(persisted.serial)
-            return outcome
-        }
-        var found: [(record: RecordView, hash: KeyHash)] = []
-        found.reserveCapacity(Self.adoptBatchSize)
-        for record in persisted.patchedRecords {
-            let offset = persisted.offset(of: record)
-            let isLive = !dead.contains(offset) && outcome.add(record)
-            if isLive, !lacksDictionary(for: record) {
-                segments.didWrite(at: RecordAddress(segment: number, offset: offset))
-                let hash = index.hash(of: record)
-                index.prefetchDirectory(hash)
-                found.append((record, hash))
-                if found.count == Self.adoptBatchSize { adopt(&found, of: persisted, number) }
-            } else {
-                if isLive { outcome.addUnreadable(record, of: persisted) }
-                markDead(RecordAddress(segment: number, offset: offset), record.size)
-            }
-        }
-        adopt(&found, of: persisted, number)
-        return outcome
-    }
-
-    /// Overwrites a corrupt range with one padding record, so that a sequential scan reaches the
-    /// next valid record.
-    private func padCorruptRange(_ range: Range<Int>, of persisted: PersistedSegment) -> Bool {
-        let valueLength = range.count - RecordLayout.headerSize - Self.metadataKey.bytes.count - 1
-        guard valueLength >= 0, let segmentLog else { return false }
-        var bytes = [UInt8](repeating: 0, count: range.count)
-        let padding = Self.metadataRecord(Array(repeating: 0, count: valueLength), number: 0)
-        padding.withSource { source in
-            bytes.withUnsafeMutableBytes {
-                RecordWriter.write(source, at: $0.baseAddress.unsafelyUnwrapped)
-            }
-        }
-        guard segmentLog.patch(persisted.serial, range.lowerBound, with: bytes) else {
-            return false
-        }
-        if !persisted.isCold {
-            UnsafeMutableRawBufferPointer(rebasing: persisted.segment.buffer[range]).copyBytes(
-                from: bytes)
-        }
-        return true
-    }
-
-    /// The number of records indexed per batch, so that their index entries can be prefetched
-    /// together.
-    private static let adoptBatchSize = 64
-
-    private mutating func adopt(
-        _ found: inout [(record: RecordView, hash: KeyHash)], of persisted: PersistedSegment,
-        _ number: Int
-    ) {
-        for (_, hash) in found { index.prefetch(hash) }
-        for (_, hash) in found {
-            if let other = index.likelyAddress(hash) { segments.bases.prefetchHeader(at: other) }
-        }
-        for (record, hash) in found {
-            let address = RecordAddress(segment: number, offset: persisted.offset(of: record))
-            if !index(record, hash, at: address) {
-                markDead(address, record.size)
-            } else if record.isCompressed {
-                dictionaries.count(record, by: 1)
-            }
-        }
-        found.removeAll(keepingCapacity: true)
-    }
-
-    /// Points the key index at a record. Returns false if the key already has the same or a newer
-    /// version.
-    private mutating func index(
-        _ record: RecordView, _ hash: KeyHash, at address: RecordAddress
-    ) -> Bool {
-        guard let slot = index.slot(of: record.key, hash, segments.bases) else {
-            addToCounters(RecordWriter.Source(record), replacing: nil)
-            index.insert(hash, addressToIndex(of: record, at: address), segments.bases)
-            return true
-        }
-        let stored = segments.bases.record(RecordAddress(slot: slot.pointee))
-        guard stored.version < record.version else { return false }
-        addToCounters(RecordWriter.Source(record), replacing: stored)
-        replace(slot, stored, by: addressToIndex(of: record, at: address))
-        return true
-    }
-}
-
 extension PersistedSegment {
     /// The segment's valid records, skipping corrupt ranges.
     package var records: Records {
@@ -348,7 +168,7 @@ extension PersistedSegment {
 
     /// All records of the segment, after its corrupt ranges have been overwritten with padding
     /// records.
-    fileprivate var patchedRecords: Records { Records(segment: segment, tail: tail, corrupt: []) }
+    var patchedRecords: Records { Records(segment: segment, tail: tail, corrupt: []) }
 
     /// An iterator over the records of a persisted segment.
     package struct Records: Sequence, IteratorProtocol {

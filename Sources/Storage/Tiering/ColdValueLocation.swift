@@ -25,7 +25,7 @@ package struct ColdValueLocation: Sendable {
 
 extension RecordStore {
     /// Whether any values have been spilled to disk.
-    package var hasColdValues: Bool { segments.cold.bytes > 0 }
+    package var hasColdValues: Bool { segments.totals.coldBytes > 0 }
 
     /// Returns the cold values of these keys that are not in the page cache, so that reading them
     /// would block.

@@ -78,4 +78,6 @@ extension RecordView {
         return full.keyLength == keyLength && full.storedLength == storedLength
             && full.clock == clock && full.hasValidChecksum
     }
+
+    var isWorthSpilling: Bool { !isTombstone && stubSize < size }
 }

@@ -1,0 +1,79 @@
+/// A request for another thread to build the search index of a segment. The store may free the
+/// segment in the meantime.
+package struct SegmentIndexingJob: Sendable {
+    package let snapshot: SegmentSnapshot
+    /// The size that the index should not exceed; nil while memory is plentiful.
+    package let maxBytes: Int?
+    let number: Int
+    let serial: UInt64
+}
+
+/// The policy for which segments get a search index, and when.
+///
+/// Indexing adds no cost to writes, because unindexed data is scanned. A segment is indexed only
+/// after it has been idle for a while, and not while its dead bytes are growing: under heavy
+/// overwriting, segments are freed before an index pays off. An index covers the records below the
+/// tail at build time, so the open segment can have one too, which is rebuilt as the segment grows.
+extension RecordStore {
+    /// Returns a job for the segment with the most unindexed bytes, of the main queue first; nil if
+    /// no segment is due or there is no memory for its index.
+    package func nextToIndex() -> SegmentIndexingJob? {
+        guard evictor.written.excessBytes <= capacity / 16 else { return nil }
+        let compressesSmallQueue = compressesSmallQueue
+        var best = (priority: 0, gain: 0, number: 0)
+        for (number, state) in segments.states.enumerated() {
+            let isLeaving =
+                state.awaitsCompression && isCompressing && segmentLog?.isOutOfSpace != true
+                && (compressesSmallQueue || !state.isInSmallQueue)
+            let (priority, gain) = (state.isInSmallQueue ? 0 : 1, isLeaving ? 0 : gain(of: state))
+            if gain > 0, (priority, gain) > (best.priority, best.gain) {
+                best = (priority, gain, number)
+            }
+        }
+        let state = segments.states[best.number]
+        guard let snapshot = state.snapshot(dictionaries.all) else { return nil }
+        let isScarce = usedBytes > capacity / 3 && !configuration.spills
+        return SegmentIndexingJob(
+            snapshot: snapshot.withoutIndex,
+            maxBytes: isScarce ? state.liveBytes / Self.bytesPerIndexByte : nil,
+            number: best.number, serial: snapshot.serial)
+    }
+
+    /// The bytes of records for each byte of search index, once memory is scarce.
+    private static let bytesPerIndexByte = 8
+
+    /// The part of the capacity that search indexes take, whether they are built or not. It depends
+    /// on the records alone, unless the indexes exceed their share by 1/24 of the capacity.
+    func searchIndexBudget(adding added: (index: Int, covered: Int) = (0, 0)) -> Int {
+        let built = segments.totals.searchIndexBytes + added.index
+        // With spilling enabled, indexes are stored in files if possible and use no memory.
+        guard configuration.reservesSearchIndexes, configuration.memoryLimit != nil,
+            evictor.mode != .spilling
+        else { return built }
+        let share = (segments.totals.indexedBytes + added.covered) / Self.bytesPerIndexByte
+        return (liveBytes - counters.totals.tombstoneBytes) / Self.bytesPerIndexByte
+            + max(0, built - share - capacity / 24)
+    }
+
+    /// Returns the number of additional bytes that a new index would cover; 0 if the segment is not
+    /// due for one.
+    private func gain(of state: SegmentState) -> Int {
+        let gain = state.tail - (state.searchIndex?.covered ?? 0)
+        guard state.indexing.isDue(state, gain: gain) else { return 0 }
+        let estimate = configuration.spills ? 0 : state.liveBytes / Self.bytesPerIndexByte
+        let expected = state.indexing.missingBytes > 0 ? state.indexing.missingBytes : estimate
+        return hasMemory(forIndexOf: expected, state) ? gain : 0
+    }
+
+    /// Returns whether a segment can get an index of this size without causing a rejected write.
+    func hasMemory(forIndexOf bytes: Int, _ state: SegmentState) -> Bool {
+        let added = bytes - (state.searchIndex?.footprint ?? 0)
+        guard let limit = configuration.memoryLimit, added > 0 else { return true }
+        let covered = state.liveBytes - state.indexedBytes
+        let growth = searchIndexBudget(adding: (added, covered)) - searchIndexBudget()
+        // Spilling a segment does not free its index.
+        let maxUsed = evictor.mode == .spilling ? evictionThresholds.soft : capacity
+        return growth <= max(0, maxUsed - usedBytes)
+            && allocatedBytes + added + 3 * segments.maxSegmentSize <= limit
+    }
+}
