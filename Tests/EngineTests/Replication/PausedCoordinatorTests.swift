@@ -1,0 +1,40 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("A transaction whose coordinator is paused")
+struct PausedCoordinatorTests {
+    private let cluster = ThreeNodeCluster()
+
+    private func run(_ nodes: ArraySlice<TestNode>, until client: TestRedisClient) -> String {
+        for _ in 0..<200 {
+            _ = cluster.exchange()
+            let reply = client.proceed()
+            if !reply.isEmpty { return reply }
+            for test in nodes { test.advance(.milliseconds(20)) }
+        }
+        return "no reply"
+    }
+
+    @Test("a block that writes nothing starts again if its locks were recovered meanwhile (C4)")
+    func recoveredLocks() {
+        _ = cluster.call([["MSET", "x", "old", "y", "old"]])
+        // The second node grants the locks, but its replies are held back.
+        (cluster.isolated, cluster.delayed) = ([2], (1, 0))
+        _ = cluster.call([["MULTI"], ["GET", "x"], ["SETNX", "y", "new"], ["EXEC"]])
+        #expect(!cluster.nodes[1].node.replica.promises.isEmpty)
+
+        cluster.isolated = [0]
+        let writer = TestRedisClient(cluster.nodes[1], id: 20)
+        #expect(writer.send(TestRedisClient.command(["SET", "x", "new"])) == "")
+        #expect(run(cluster.nodes[1...], until: writer) == "+OK\r\n")
+
+        cluster.nodes[0].advance(cluster.nodes[1].now.instant - cluster.nodes[0].now.instant)
+        _ = cluster.exchange()
+        (cluster.isolated, cluster.delayed) = ([], nil)
+        #expect(run(cluster.nodes[...], until: cluster.client) == "*2\r\n$3\r\nnew\r\n:0\r\n")
+    }
+}
