@@ -21,8 +21,9 @@ PREFIX ?= /usr/local
 # Package.swift then treats warnings as errors, and inlines the client's modules too.
 export WARNINGS_AS_ERRORS = 1
 export INLINE_GREPVINE_CLIENT = 1
-# The optimised tests and the simulator need the planted bugs. `dist` and `install` omit them.
-export TEST_BUILD = 1
+# The optimised tests and the simulator need the planted bugs, and run with exclusivity checks.
+# `release` has neither, so that `install`, `dist` and the benchmarks can use its binary.
+release-all sim check: export TEST_BUILD = 1
 export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
@@ -48,7 +49,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 .DEFAULT_GOAL := help
 .PHONY: help deps build release install release-all test thorough-test lint format sim model fuzz \
 	check demo dist system-test docs bench dashboard grep-parity portable-test race-build \
-	release-check dist-binary macos-check clean
+	release-check macos-check clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
@@ -69,16 +70,12 @@ release-all: deps
 	@Scripts/build.sh "all optimised products" $(RELEASE_FLAGS) \
 		--explicit-target-dependency-import-check error
 
-dist-binary: deps
-	@TEST_BUILD=0 Scripts/build.sh "the binary without planted bugs" $(RELEASE_FLAGS) \
-		--scratch-path .build/dist --product grepvine
+install: release ## install the binary, manual page and shell completions under PREFIX
+	Scripts/install.sh .build/release/grepvine "$(DESTDIR)$(PREFIX)"
 
-install: dist-binary ## install the binary, manual page and shell completions under PREFIX
-	Scripts/install.sh .build/dist/release/grepvine "$(DESTDIR)$(PREFIX)"
-
-dist: dist-binary ## build the release archive, the Debian package and their checksums in dist/
+dist: release ## build the release archive, the Debian package and their checksums in dist/
 	@Scripts/install-packages.sh binutils dpkg-dev libdeflate-tools
-	Scripts/dist.sh .build/dist/release dist
+	Scripts/dist.sh .build/release dist
 
 test: build ## test all modules and a real cluster in the debug build; ONLY=REGEX selects any tests
 	@$(if $(ONLY),LONG_TESTS=1) Tests/Tools/test.sh $(DEBUG_PRODUCTS)/grepvinePackageTests.xctest \
