@@ -9,10 +9,8 @@ archived='$Format:%H$'
 
 # A copy inside another project's work tree has no .git, and must not take that project's commit.
 # If git is missing or fails, as in another user's work tree, the build continues without a commit.
-# The release check updates its report between builds.
 if [ -e .git ] && commit=$(git rev-parse --verify --quiet HEAD 2>/dev/null) &&
-    changes=$(git --no-optional-locks status --porcelain --untracked-files=no \
-        -- ':!docs/internals/release-report.md' &&
+    changes=$(git --no-optional-locks status --porcelain --untracked-files=no &&
         git ls-files --others --exclude-standard Sources); then
     commit=$(printf %.12s "$commit")${changes:+-dirty}
 elif [ "${archived#\$}" = "$archived" ]; then

@@ -19,7 +19,7 @@ import subprocess
 import sys
 import time
 
-REPORT = "docs/internals/release-report.md"
+REPORT = ".build/release-check/report.md"
 WORK = pathlib.Path(".build/release-check")
 SEED_PARTS, SEEDS_PER_PART, SCHEDULES = 5, 1000, 50_000
 PASSED = "passed"
@@ -119,11 +119,10 @@ def copy_products(destination):
 
 
 def is_checked_out(commit):
-    """Returns whether the work tree equals a commit, apart from the report."""
+    """Returns whether the work tree equals a commit."""
     comparison = subprocess.run(
-        ["git", "diff", "--quiet", commit, "--", f":!{REPORT}"], stderr=subprocess.DEVNULL)
-    return comparison.returncode == 0 and not git(
-        "ls-files", "--others", "--exclude-standard", "--", f":!{REPORT}")
+        ["git", "diff", "--quiet", commit, "--"], stderr=subprocess.DEVNULL)
+    return comparison.returncode == 0 and not git("ls-files", "--others", "--exclude-standard")
 
 
 def require_checked_out(commit):
@@ -173,8 +172,7 @@ def format_report(results, names):
     return f"""{heading()}
 `make release-check` last wrote this page on {time.strftime("%F")}, on {platform.machine()} with \
 {os.cpu_count()} cores.
-[Releases](releasing.md#the-release-check) describes the parts. What none of them covers is listed
-under [What was never tried](../reference/untested.md).
+docs/internals/releasing.md describes the parts, and docs/reference/untested.md what none covers.
 
 - Parts that failed: {listing(name for name in ran if ran[name].outcome != PASSED)}.
 - Parts that were not run: {listing(name for name in names if name not in ran)}.

@@ -7,7 +7,7 @@ import pytest
 from harness import ROOT, require, run
 
 VERSION = pathlib.Path("Sources/DistCore/Model/ServerVersion.swift")
-REPORT = pathlib.Path("docs/internals/release-report.md")
+REPORT = pathlib.Path(".build/release-check/report.md")
 RUNS = pathlib.Path(".build/runs")
 SUMMARIES = "3 configurations\n2 targets\n"
 
@@ -15,7 +15,8 @@ SUMMARIES = "3 configurations\n2 targets\n"
 def commit(output=SUMMARIES):
     pathlib.Path("output").write_text(output)
     require("git", "add", ".")
-    require("git", "-c", "user.name=Test", "-c", "user.email=test@example", "commit", "-m", "Next")
+    require("git", "-c", "user.name=Test", "-c", "user.email=test@example", "commit",
+            "--allow-empty", "-m", "Next")
     return require("git", "rev-parse", "HEAD")[:12]
 
 
@@ -35,7 +36,7 @@ def repository(working_directory, tmp_path):
     require("git", "init")
 
 
-def test_a_passed_part_runs_again_only_after_a_change_other_than_the_report():
+def test_a_passed_part_runs_again_only_after_a_change():
     first = commit()
     assert check("model") == (0, ["model"])
     REPORT.write_text(REPORT.read_text() + (notes := "\n## Exceptions\n\nNone.\n"))
