@@ -139,9 +139,9 @@ private final class JobScenario {
         func isPreparing(_ machine: SimulatedMachine) -> Bool {
             guard let proposer = machine.process?.node.atomicCommands.proposer, proposer.count > 0
             else { return false }
-            return proposer.queues.all.contains { queue in
-                guard let round = queue.round, round.ballot != nil, round.localCopy != nil,
-                    case .client = round.batch[0].requester
+            return proposer.queues.running.contains { queue in
+                guard queue.round.ballot != nil, case .reading(_?) = queue.round.stage,
+                    case .client = queue.round.batch[0].requester
                 else { return false }
                 return queue.key.bytes.starts(with: "doc".utf8)
             }

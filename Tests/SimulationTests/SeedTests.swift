@@ -71,7 +71,7 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("multi-key transactions stay atomic when nodes crash (C5)", .long)
+    @Test("multi-key transactions stay atomic when nodes crash (C13)", .long)
     func transactions() {
         let report = Simulation.run(seed: 6)
         #expect(report.violations == [], "replay: grepvine-sim --seed 6")
@@ -86,7 +86,7 @@ struct SeedTests {
         #expect(reports.contains { $0.coverage["grouped transaction"] != nil })
     }
 
-    @Test("the simulator detects a partially applied transaction (C5)", .long)
+    @Test("the simulator detects a partially applied transaction (C13)", .long)
     func findsPartialTransactions() {
         var options = SimulationOptions()
         options.plantedBug = .partialTransactions

@@ -247,7 +247,8 @@ struct IncomingMessage {
             _ = node.context.send(reply, request, to: sender)
         case .spaceReply:
             node.transactions.handleFreeSpace(
-                try decode(SpaceReplyMessage.self).free, of: sender, for: request, node.context,
+                try decode(SpaceReplyMessage.self).free, of: sender,
+                for: TransactionID(rawValue: request), node.context,
                 node.replica)
         case .transactionProgress:
             let message = try decode(TransactionProgressMessage.self)

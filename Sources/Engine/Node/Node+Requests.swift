@@ -427,7 +427,7 @@ extension Node {
     /// Starts the transactions that no longer wait for others on this node.
     func startQueuedTransactions() {
         while let (id, request) = transactions.takeReady() {
-            let outer = context.enter(request.flatMap { context.spans.span(of: $0) })
+            let outer = context.enter(context.spans.span(of: request))
             defer { context.enter(outer) }
             transactions.startQueued(id, context, replica)
             dispatchEvents()

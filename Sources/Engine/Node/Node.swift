@@ -367,14 +367,14 @@ extension Node {
                 name, of: collection, outcome, context, replica)
         case .transaction(let id, _, _):
             replica.countRead(of: key, outcome, context)
-            transactions.run(id, reading: key, outcome, context, replica)
+            transactions.handleRead(outcome, of: key, for: id, context, replica)
         case .commitPart(let id):
             promiseResolver.handleCommitPart(outcome, of: id, context, replica)
         case .deltaBase(let id, let owner):
             promiseResolver.handleDeltaBase(
                 outcome, of: key, from: owner, for: id, context, replica)
         case .zone(.reply(let response, let id)): context.reply(response, to: id)
-        case .zone(.transaction(let id)): transactions.finishWrite(of: id, context, replica)
+        case .zone(.transaction(let id)): transactions.handleWrite(nil, for: id, context, replica)
         case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, context, replica)
         case .trackedGet(let id):
             replica.countRead(of: key, outcome, context)
@@ -393,7 +393,7 @@ extension Node {
             atomicCommands.proposer.handleWrite(outcome, of: queue, context, replica)
         case .chunk(let chunk, let ballot):
             atomicCommands.proposer.handleChunkWrite(ballot, of: chunk, outcome, context, replica)
-        case .transaction(let id, _): transactions.run(id, writing: outcome, context, replica)
+        case .transaction(let id, _): transactions.handleWrite(outcome, for: id, context, replica)
         case .transactionRecovery(let id):
             promiseResolver.handleRecoveryWrite(outcome, of: id, context, replica)
         case .readRepair(let repair):

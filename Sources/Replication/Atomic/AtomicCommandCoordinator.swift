@@ -144,6 +144,7 @@ package struct AtomicCommandCoordinator {
             let elapsed = context.now.instant - pending.sentAt.instant
             // The windows of later commands follow the peer's latency.
             context.recordReply(from: peer, after: elapsed)
+            enter(.rejected, requestID)
             retry(
                 requestID, minWindow: 2 * max(pending.window, elapsed.wholeMilliseconds), context,
                 replica)
@@ -168,7 +169,7 @@ package struct AtomicCommandCoordinator {
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         let now = context.now.instant
         for requestID in forwarded.takeDue(at: now) {
-            guard let pending = forwarded[requestID] else { continue }
+            let pending = existing(requestID)
             forwarded.check(
                 requestID, at: min(pending.queued.deadline, now + context.timeouts.retry))
             switch pending.state {
@@ -202,20 +203,30 @@ package struct AtomicCommandCoordinator {
         _ requestID: UInt64, minWindow: Int64 = 0, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard forwarded[requestID]?.queued.deadline ?? .start > context.now.instant,
-            let pending = remove(requestID)
-        else {
-            return finish(requestID, .failure(.queueTimeout), context)
+        let pending = remove(requestID)
+        let wasQueried = if case .querying = pending.state { true } else { false }
+        invariant(
+            pending.queued.isRepeatable || pending.state == .rejected || wasQueried, rule: "C6",
+            "a command that is \(pending.state) may have been applied, and does not run again")
+        guard context.now.instant < pending.queued.deadline else {
+            return proposer.sendReply(pending.queued.requester, .failure(.queueTimeout), context)
         }
-        if minWindow == 0, pending.state != .rejected { context.metrics.outcomesRecovered += 1 }
+        if pending.state != .rejected { context.metrics.outcomesRecovered += 1 }
         execute(pending.queued, on: pending.key, minWindow: minWindow, context, replica)
     }
 
     private mutating func finish(
         _ requestID: UInt64, _ response: Response, _ context: NodeContext
     ) {
-        guard let pending = remove(requestID) else { return }
-        proposer.sendReply(pending.queued.requester, response, context)
+        proposer.sendReply(remove(requestID).queued.requester, response, context)
+    }
+
+    /// Returns a command that is due, or that a query is about.
+    private func existing(_ requestID: UInt64) -> ForwardedCommand {
+        guard let pending = forwarded[requestID] else {
+            invariantFailure(rule: "C6", "the command \(requestID) has had no reply yet")
+        }
+        return pending
     }
 
     private mutating func enter(_ state: ForwardedCommand.State, _ requestID: UInt64) {
@@ -223,9 +234,11 @@ package struct AtomicCommandCoordinator {
         forwarded[requestID]?.state = state
     }
 
-    private mutating func remove(_ requestID: UInt64) -> ForwardedCommand? {
-        let pending = forwarded.remove(requestID)
-        if case .querying(let id) = pending?.state { queries[id] = nil }
+    private mutating func remove(_ requestID: UInt64) -> ForwardedCommand {
+        guard let pending = forwarded.remove(requestID) else {
+            invariantFailure(rule: "C6", "the command \(requestID) ends once")
+        }
+        if case .querying(let id) = pending.state { queries[id] = nil }
         return pending
     }
 
@@ -249,8 +262,8 @@ package struct AtomicCommandCoordinator {
         guard hasForwarded, nextEarlyRecovery <= now else { return }
         let silent = context.peers.all.filter(\.health.isSilent).map(\.id)
         for requestID in silent.flatMap(forwarded.ids(at:)) {
-            guard let pending = forwarded[requestID], pending.state == .sent,
-                !pending.hadSingleOwner,
+            let pending = existing(requestID)
+            guard pending.state == .sent, !pending.hadSingleOwner,
                 pending.queued.command.size < CommandQueue.largeRoundSize
             else { continue }
             nextEarlyRecovery = now + context.timeouts.operation
@@ -263,7 +276,8 @@ package struct AtomicCommandCoordinator {
     private mutating func abandon(
         _ requestID: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let pending = forwarded[requestID], pending.state == .sent else { return }
+        let pending = existing(requestID)
+        guard pending.state == .sent else { return }
         guard !pending.queued.isRepeatable,
             !context.configuration.plantedBugs.contains(.repeatedCommands)
         else { return retry(requestID, context, replica) }
@@ -274,6 +288,7 @@ package struct AtomicCommandCoordinator {
     /// Rewrites the key above the command's `maxBallot`, after which the command can no longer take
     /// effect. It waits for the window to pass, so that timestamps do not run ahead of the time.
     private mutating func fence(_ pending: ForwardedCommand, _ context: NodeContext) {
+        invariant(!pending.queued.isRepeatable, rule: "C6", "a fenced command has a `maxBallot`")
         let end = pending.sentAt.instant + .milliseconds(pending.window)
         guard end <= context.now.instant else { return forwarded.check(pending.requestID, at: end) }
         // Timestamps that are ahead already stand still, and peers follow only a small jump.
@@ -290,6 +305,7 @@ package struct AtomicCommandCoordinator {
         _ response: Response, of requestID: UInt64, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        // The proposer may have replied meanwhile.
         guard let pending = forwarded[requestID], pending.state == .fencing else { return }
         guard case .failure(let failure) = response else {
             return startQuery(OutcomeQuery(requestID: requestID), context, replica)
@@ -303,6 +319,10 @@ package struct AtomicCommandCoordinator {
     private mutating func startQuery(
         _ query: OutcomeQuery, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        switch existing(query.requestID).state {
+        case .fencing, .querying: break
+        case let state: invariantFailure(rule: "C6", "a command that is \(state) was not fenced")
+        }
         let id = context.nextID()
         enter(.querying(id), query.requestID)
         queries[id] = OutcomeQuery(requestID: query.requestID, found: query.found)
@@ -313,9 +333,8 @@ package struct AtomicCommandCoordinator {
     package mutating func reroute(
         _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        for (_, query) in queries.sorted(by: { $0.key < $1.key }) {
-            guard let key = forwarded[query.requestID]?.key, changed.contains(Partition(of: key))
-            else { continue }
+        for (_, query) in queries.sorted(by: { $0.key < $1.key })
+        where changed.contains(Partition(of: existing(query.requestID).key)) {
             startQuery(query, context, replica)
         }
     }
@@ -324,7 +343,8 @@ package struct AtomicCommandCoordinator {
     private mutating func sendQuery(
         _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let query = queries[id], let pending = forwarded[query.requestID] else { return }
+        guard let query = queries[id] else { invariantFailure("a command's query ends with it") }
+        let pending = existing(query.requestID)
         let message = ForwardedCommandOutcomeQuery(
             requestID: query.requestID, forwardedAt: pending.sentAt.timestamp,
             version: query.found?.version, key: pending.key)
@@ -350,9 +370,10 @@ package struct AtomicCommandCoordinator {
     private mutating func evaluate(
         _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard var query = queries[id], let pending = forwarded[query.requestID],
-            let topology = context.topology
-        else { return }
+        // A reply can arrive after its query has ended.
+        guard var query = queries[id], let topology = context.topology else { return }
+        let pending = existing(query.requestID)
+        invariant(pending.state == .querying(id), rule: "C6", "only the latest query decides")
         let partition = Partition(of: pending.key)
         let owners = topology.owners(of: partition)
         var holders = 0

@@ -8,8 +8,29 @@ import GrepvineTransport
 ///
 /// A queue and its round are reused for other keys, so that a command allocates neither.
 package final class CommandQueue {
+    enum State {
+        /// The queue is not in use, or has just got a command or ended a round.
+        case idle
+        /// The queue waits for its turn to start a round.
+        case ready
+        /// The queue's `round` is in flight.
+        case running
+        /// The queue waits for a timer, after a conflict.
+        case backingOff
+    }
+
     /// One Paxos round for a batch of commands.
     final class Round {
+        enum Stage {
+            /// Phase 1, with the proposer's own record from the start of the round, if it is kept.
+            case reading(LocalCopy?)
+            case loadingChunks(RoundChunkReads)
+            case storingChunks(RoundChunkWrites)
+            /// Phase 2.
+            case accepting
+        }
+
+        var stage = Stage.reading(nil)
         var batch: [QueuedCommand] = []
         /// The round's ballot; nil for a read-only round, which needs no promise.
         var ballot: GrepvineVersion?
@@ -20,21 +41,14 @@ package final class CommandQueue {
         /// The mutations before this position in the batch were overwritten by a later command.
         var overwritten = 0
         var replies: [CommandReply] = []
-        var admission = WriteAdmission.ordinary
-        /// The proposer's own record at the start of the round, until phase 1 has ended.
-        var localCopy: LocalCopy?
-        /// Empty unless the round loads or writes chunks, which keeps other rounds small.
-        fileprivate var chunkState: [PaxosRoundChunkState] = []
+        var loadedChunks: [[UInt8]: [UInt8]] = [:]
+        /// Whether a chunk was evicted, which means that the whole collection was.
+        var isEvicted = false
+        /// The names of the new chunks that replicas may have stored, and of those that the new
+        /// record no longer references.
+        var (addedChunks, droppedChunks): ([[UInt8]], [[UInt8]]) = ([], [])
 
-        var usesChunks: Bool { !chunkState.isEmpty }
-
-        var chunks: PaxosRoundChunkState {
-            get { chunkState.first ?? PaxosRoundChunkState() }
-            _modify {
-                if chunkState.isEmpty { chunkState = [PaxosRoundChunkState()] }
-                yield &chunkState[0]
-            }
-        }
+        var isAccepting: Bool { if case .accepting = stage { true } else { false } }
 
         var deadline: Instant { batch.reduce(.start) { max($0, $1.deadline) } }
 
@@ -119,10 +133,8 @@ package final class CommandQueue {
     private(set) var key = GrepvineKey([])
     private(set) var hash = KeyHash(bits: 0)
     var waiting: [QueuedCommand] = []
-    private(set) var round: Round?
+    var state = State.idle
     private let roundStorage = Round()
-    /// Whether the queue is in the list of those that may start a round.
-    var isReady = false
     /// Whether the next round must use a ballot, because the previous round found that it has to
     /// write.
     var needsPromise = false
@@ -131,7 +143,6 @@ package final class CommandQueue {
     var versionWithMissingChunks: GrepvineVersion?
     /// Number of consecutive rounds that were preempted; it determines the backoff.
     var conflicts = 0
-    var isBackingOff = false
     /// The size of the chunks that an earlier attempt of the round has loaded.
     var chunkBytesLoaded = 0
     /// Whether a round was rejected for lack of space on the replicas.
@@ -141,34 +152,52 @@ package final class CommandQueue {
 
     init(slot: Int) { self.slot = slot }
 
+    /// The round in flight. It ends only after its last read or write has finished.
+    var round: Round {
+        invariant(
+            state == .running, rule: "C1", "'\(key)' has a round in flight, and is not \(state)")
+        return roundStorage
+    }
+
     /// Assigns an empty queue to a key.
     func reset(to key: GrepvineKey, _ hash: KeyHash) {
+        invariant(
+            state == .idle && waiting.isEmpty, "a queue is reused only after its last command")
         (self.key, self.hash) = (key, hash)
         span = nil
-        (needsPromise, isBackingOff, wasOutOfSpace) = (false, false, false)
+        (needsPromise, wasOutOfSpace) = (false, false)
         (versionWithMissingChunks, conflicts, chunkBytesLoaded) = (nil, 0, 0)
     }
 
     /// Starts a round with the first `count` waiting commands.
     func beginRound(of count: Int) -> Round {
+        invariant(state == .ready, rule: "C1", "a key has one round at a time")
         if count == waiting.count {
             swap(&waiting, &roundStorage.batch)
         } else {
             roundStorage.batch += waiting[..<count]
             waiting.removeFirst(count)
         }
-        round = roundStorage
+        state = .running
         return roundStorage
+    }
+
+    /// Returns phase 2 of the round.
+    func acceptRequest(for record: Record, _ admission: WriteAdmission) -> AcceptRequest {
+        AcceptRequest(
+            record, for: .atomic(self), isSingleRecord: true, replies: round.forwardedReplies,
+            admission: admission, level: round.level)
     }
 
     /// Discards the round. The storage of a few commands is kept for the next one.
     func endRound() {
-        guard let round = round.take() else { return }
+        let round = round
+        state = .idle
         round.batch.removeAll(keepingCapacity: round.batch.capacity <= 8)
         round.replies.removeAll(keepingCapacity: round.replies.capacity <= 8)
-        (round.ballot, round.admission, round.overwritten) = (nil, .ordinary, 0)
-        (round.rewrites, round.fenceLimit) = (false, .zero)
-        if round.usesChunks { round.chunkState = [] }
+        (round.stage, round.ballot, round.overwritten) = (.reading(nil), nil, 0)
+        (round.rewrites, round.fenceLimit, round.isEvicted) = (false, .zero, false)
+        (round.loadedChunks, round.addedChunks, round.droppedChunks) = ([:], [], [])
     }
 }
 
@@ -196,10 +225,10 @@ extension CommandQueue {
     /// replicas had no space for their combined result.
     func shouldSplitRound(after response: Response) -> Bool {
         guard case .failure(let failure) = response, failure.code == .overloaded,
-            failure.isDefinite, !wasOutOfSpace, let batch = round?.batch
+            failure.isDefinite, !wasOutOfSpace
         else { return false }
         wasOutOfSpace = true
-        return batch.count > 1 && batch.contains { $0.command.growth != .possible }
+        return round.batch.count > 1 && round.batch.contains { $0.command.growth != .possible }
     }
 }
 

@@ -15,7 +15,8 @@ struct CommandQueues {
 
     init(seed: UInt64) { self.seed = seed }
 
-    var all: [CommandQueue] { slots.filter { !$0.key.bytes.isEmpty } }
+    /// The queues that have a round in flight.
+    var running: [CommandQueue] { slots.filter { $0.state == .running } }
 
     subscript(key: GrepvineKey) -> CommandQueue? {
         index.slot(of: hash(of: key)) { slots[$0].key == key }.map { slots[$0] }
@@ -41,8 +42,8 @@ struct CommandQueues {
 
     /// Schedules the queue's next round, unless it has one in flight or is backing off.
     mutating func markReady(_ queue: CommandQueue) {
-        guard !queue.isReady, queue.round == nil, !queue.isBackingOff else { return }
-        queue.isReady = true
+        guard queue.state == .idle else { return }
+        queue.state = .ready
         ready.append(UInt64(queue.slot), RecordStore.Prefetch(queue.hash, for: .write))
     }
 

@@ -303,12 +303,17 @@ package struct PaxosPromises: Sendable {
     }
 
     private mutating func remove(_ hash: KeyHash) {
-        guard let slot = index.slot(of: hash.bits) else { return }
+        guard let slot = index.slot(of: hash.bits) else {
+            invariantFailure(rule: "C4", "a promise ends once")
+        }
         index.remove(hash.bits, slot: slot)
         checkpointBytes -= slots[slot].checkpointBytes
         if hasProvisionalKeys { provisional.remove(hash) }
         (slots[slot].isOpen, slots[slot].key) = (false, GrepvineKey([]))
         freed.append(hash)
+        invariant(
+            !isEmpty || provisional.isEmpty && checkpointBytes == 0, rule: "C2",
+            "a key is provisional, and takes space in a checkpoint, only while it is promised")
         if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
     }
 

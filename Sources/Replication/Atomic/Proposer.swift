@@ -29,10 +29,10 @@ package struct Proposer {
 
     /// A lower bound on the timestamps that the rounds in flight may write.
     package var lowestBallot: HybridTimestamp? {
-        queues.all.compactMap(\.round?.ballot).min()?.clock
+        queues.running.compactMap(\.round.ballot).min()?.clock
     }
 
-    func hasRound(on key: GrepvineKey) -> Bool { queues[key]?.round != nil }
+    func hasRound(on key: GrepvineKey) -> Bool { queues[key]?.state == .running }
 
     package mutating func releaseSpareCapacity() { queues.releaseSpareCapacity() }
 
@@ -70,20 +70,16 @@ package struct Proposer {
         if queue.span?.isOpen != true { queue.span = span.successor }
     }
 
-    /// Starts the next Paxos round of a queue, unless a round is in flight or the queue is backing
-    /// off. A round that finishes immediately marks the queue as ready again, so the node drains a
-    /// long queue in a loop, without recursion.
+    /// Starts the next Paxos round of a ready queue. A round that finishes immediately marks the
+    /// queue as ready again, so the node drains a long queue in a loop, without recursion.
     ///
     /// - Returns: The round's read, which must start before the local replica changes.
     package mutating func startRound(
         of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) -> QuorumReadRequest? {
-        queue.isReady = false
-        guard queue.round == nil, !queue.isBackingOff else { return nil }
         if context.slice.isOver {
             for queued in queue.waiting.prefix(CommandQueue.maxBatchSize)
             where replica.mayBeSlow(queued.command, on: queue.key) {
-                queue.isReady = true
                 context.postpone(.roundDue(queue))
                 return nil
             }
@@ -102,12 +98,17 @@ package struct Proposer {
             round.fenceLimit = max(round.fenceLimit, limit ?? .zero)
             if limit == nil { round.rewrites = true }
         }
-        plan(round, of: queue, context, replica)
+        let copy = plan(round, of: queue, context, replica)
+        localCopyBytes += copy?.size ?? 0
+        round.stage = .reading(copy)
+        costlyInvariant(
+            round.batch.allSatisfy { (round.ballot ?? .zero).clock <= $0.maxBallot }, rule: "C6",
+            "a forwarded command gets no ballot above the fence that its node would write")
         reportLargeRound(of: queue, context)
         return QuorumReadRequest(
             key: queue.key, ballot: round.ballot,
             purpose: .atomic(rewrites: round.rewrites), atLeast: .zero,
-            deadline: round.deadline, localCopy: round.localCopy.map { ($0.version, queue) },
+            deadline: round.deadline, localCopy: copy.map { ($0.version, queue) },
             isRetry: queue.conflicts > 0)
     }
 
@@ -129,8 +130,8 @@ package struct Proposer {
     /// Keeps the replicas from taking the promise of a large round for abandoned. They would
     /// otherwise preempt every attempt that takes more than a second.
     private func reportLargeRound(of queue: CommandQueue, _ context: NodeContext) {
-        guard let round = queue.round, let ballot = round.ballot,
-            round.batch.reduce(queue.chunkBytesLoaded, { $0 + $1.command.size })
+        guard let ballot = queue.round.ballot,
+            queue.round.batch.reduce(queue.chunkBytesLoaded, { $0 + $1.command.size })
                 > CommandQueue.largeRoundSize
         else { return }
         let partition = queue.hash.partition
@@ -145,84 +146,113 @@ package struct Proposer {
         _ outcome: ReadCoordinator.Outcome, of key: GrepvineKey, rewrites: Bool,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        if rewrites { queues[key]?.round?.rewrites = true }
-        continueRound(on: key, reading: outcome, context, replica)
+        guard let queue = queues[key] else {
+            invariantFailure("a round awaits the read of '\(key)'")
+        }
+        let (round, copy) = (queue.round, takeLocalCopy(of: queue.round))
+        if rewrites { round.rewrites = true }
+        if case .failed(let quorumFailure) = outcome {
+            return abortRound(of: queue, context.failure(for: quorumFailure), context, replica)
+        }
+        if !round.rewrites, let copy, copy.matches(outcome) {
+            return continueRound(of: queue, from: copy, context, replica)
+        }
+        continueRound(of: queue, reading: outcome, nil, context, replica)
     }
 
     /// Continues a round whose phase 1 has found the version of its local copy on a quorum.
     package mutating func confirmLocalCopy(
         of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let round = queue.round, let copy = takeLocalCopy(of: round) else { return }
-        switch copy.result {
-        case .unchanged:
-            replica.releaseEverywhere(round.ballot, on: queue.key, context)
-            finishRound(of: queue, .atomic(.ok, copy.version), context)
-        case .write(let request):
-            context.emit(.accept(request))
-        case .open(let outcome, let earlier):
-            let result = earlier ?? evaluate(round, on: queue.key, outcome, context, replica)
-            continueRound(round, of: queue, with: result, outcome, context, replica)
+        guard let copy = takeLocalCopy(of: queue.round) else {
+            invariantFailure(rule: "C1", "the round has the copy that a quorum has confirmed")
         }
+        continueRound(of: queue, from: copy, context, replica)
     }
 
-    /// Continues a round after phase 1, and applies its commands to the value that was read.
     private mutating func continueRound(
-        on key: GrepvineKey, reading outcome: ReadCoordinator.Outcome, _ context: NodeContext,
+        of queue: CommandQueue, from copy: CommandQueue.LocalCopy, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard let queue = queues[key], let round = queue.round else { return }
-        if case .failed(let quorumFailure) = outcome {
-            _ = takeLocalCopy(of: round)
-            let failure = context.failure(for: quorumFailure)
-            return abortRound(of: queue, failure, context, replica)
+        switch copy.result {
+        case .unchanged:
+            finishUnchangedRound(
+                of: queue, at: copy.version, hasValue: copy.hasValue, context, replica)
+        case .write(let request): accept(request, in: queue.round, context)
+        case .open(let outcome, let result):
+            continueRound(of: queue, reading: outcome, result, context, replica)
         }
-        if !round.rewrites, round.localCopy?.matches(outcome) == true {
-            return confirmLocalCopy(of: queue, context, replica)
-        }
-        _ = takeLocalCopy(of: round)
-        let result = evaluate(round, on: key, outcome, context, replica)
-        continueRound(round, of: queue, with: result, outcome, context, replica)
     }
 
     /// Starts phase 2 if the commands have changed the value. Commands that were expected only to
     /// read use a plain quorum read instead of a prepare; if they write after all, the round
     /// restarts with a prepare.
+    ///
+    /// - Parameter earlier: The result of the commands, if they were already applied to `outcome`.
     private mutating func continueRound(
-        _ round: CommandQueue.Round, of queue: CommandQueue, with result: CommandQueue.Evaluation,
-        _ outcome: ReadCoordinator.Outcome, _ context: NodeContext,
-        _ replica: LocalReplica
+        of queue: CommandQueue, reading outcome: ReadCoordinator.Outcome,
+        _ earlier: CommandQueue.Evaluation?, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let key = queue.key
+        let round = queue.round
+        let result = earlier ?? evaluate(queue, outcome, context, replica)
         guard result.missingChunks.isEmpty else {
-            return loadChunks(result.missingChunks, of: key, outcome, context, replica)
+            return loadChunks(result.missingChunks, for: queue, outcome, context, replica)
         }
         if round.replies.count < round.batch.count {
             queue.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
             round.batch.removeSubrange(round.replies.count...)
         }
-        guard result.hasChanged || round.chunks.isEvicted || round.rewrites || result.isBelowFence
-        else {
-            replica.releaseEverywhere(round.ballot, on: key, context)
-            return finishRound(of: queue, .atomic(.ok, result.version), context)
+        guard result.hasChanged || round.isEvicted || round.rewrites || result.isBelowFence else {
+            return finishUnchangedRound(
+                of: queue, at: result.version, hasValue: result.before != nil, context, replica)
         }
         guard let ballot = round.ballot else {
             queue.needsPromise = true
-            return requeueRound(key, context)
+            return requeueRound(of: queue, context)
         }
         if !result.hasChanged, result.after != nil {
             context.emit(.rewritten(version: ballot, original: result.version))
         }
-        round.admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
-        write(result.after, replacing: result.before, on: key, under: ballot, context)
+        write(result, of: queue, under: ballot, context)
+    }
+
+    /// Replies to the commands of a round that writes nothing.
+    private mutating func finishUnchangedRound(
+        of queue: CommandQueue, at version: GrepvineVersion, hasValue: Bool, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        let round = queue.round
+        invariant(
+            !round.rewrites && version >= round.fenceLimit, rule: "C2",
+            "a round rewrites a key that is provisional or below a fence")
+        costlyInvariant(
+            hasValue || !version.mayBeFence || round.batch.count > 1
+                || round.batch[0].command.mutation != nil
+                || !round.batch[0].command.isDelete(replying: round.replies[0]),
+            rule: "C7", "a delete replaces the tombstone \(version), which may be a fence")
+        replica.releaseEverywhere(round.ballot, on: queue.key, context)
+        finishRound(of: queue, .atomic(.ok, version), context)
+    }
+
+    /// Starts phase 2.
+    private func accept(
+        _ request: AcceptRequest, in round: CommandQueue.Round, _ context: NodeContext
+    ) {
+        invariant(
+            request.record.version == round.ballot, rule: "C2", "a round writes under its ballot")
+        round.stage = .accepting
+        context.emit(.accept(request))
     }
 
     /// Replies to the commands of a round whose write a quorum has accepted.
     package mutating func finishAcceptedRound(
         of queue: CommandQueue, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let round = queue.round, let ballot = round.ballot else { return }
-        if round.usesChunks { replica.deleteChunks(round.chunks.dropped, of: queue.key, context) }
+        let round = queue.round
+        guard round.isAccepting, let ballot = round.ballot else {
+            invariantFailure(rule: "C2", "only a round in phase 2 is accepted")
+        }
+        replica.deleteChunks(round.droppedChunks, of: queue.key, context)
         finishRound(of: queue, .atomic(.ok, ballot), context)
     }
 
@@ -231,6 +261,7 @@ package struct Proposer {
         _ outcome: WriteCoordinator.Outcome, of queue: CommandQueue, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        invariant(queue.round.isAccepting, rule: "C2", "only a round in phase 2 has written")
         guard let failure = outcome.failure(context) else {
             return finishAcceptedRound(of: queue, context, replica)
         }
@@ -243,18 +274,15 @@ package struct Proposer {
         of queue: CommandQueue, _ failure: GrepvineFailure, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard let round = queue.round else { return }
+        let round = queue.round
+        invariant(
+            failure.isDefinite || !round.isAccepting, rule: "C5",
+            "a round that may have been applied is neither released nor repeated")
         let willRetry = failure.code == .conflict
-        replica.deleteChunks(round.chunks.added, of: queue.key, context)
+        replica.deleteChunks(round.addedChunks, of: queue.key, context)
         replica.releaseEverywhere(round.ballot, on: queue.key, willRetry: willRetry, context)
-        guard !willRetry else { return backOff(queue.key, context) }
+        guard !willRetry else { return backOff(queue, context) }
         finishRound(of: queue, .failure(failure), context)
-    }
-
-    private mutating func finishRound(
-        _ key: GrepvineKey, _ response: Response, _ context: NodeContext
-    ) {
-        if let queue = queues[key] { finishRound(of: queue, response, context) }
     }
 
     /// Finishes the round and sends each command its own reply, or the shared failure if the round
@@ -262,8 +290,11 @@ package struct Proposer {
     private mutating func finishRound(
         of queue: CommandQueue, _ response: Response, _ context: NodeContext
     ) {
-        guard let round = queue.round else { return }
-        if queue.shouldSplitRound(after: response) { return requeueRound(queue.key, context) }
+        let round = queue.round
+        if queue.shouldSplitRound(after: response) { return requeueRound(of: queue, context) }
+        if case .atomic = response {
+            invariant(round.replies.count == round.batch.count, rule: "C1", "each command ran once")
+        }
         if !InternalKey.isSystemRecord(queue.key.bytes) {
             context.metrics.atomicCommands += UInt64(round.batch.count)
         }
@@ -277,21 +308,21 @@ package struct Proposer {
             }
         }
         count -= round.batch.count
+        invariant(count >= 0, rule: "C6", "no command is finished twice")
         queue.endRound()
         (queue.needsPromise, queue.conflicts, queue.chunkBytesLoaded) = (false, 0, 0)
         queues.advance(queue)
     }
 
     /// Abandons the round and returns its commands to the front of the queue.
-    private mutating func requeueRound(_ key: GrepvineKey, _ context: NodeContext) {
-        guard let queue = queues[key], let round = queue.round else { return }
-        if !round.chunks.loaded.isEmpty {
-            queue.chunkBytesLoaded += round.chunks.loaded.values.reduce(0) { $0 + $1.count }
-        }
+    private mutating func requeueRound(
+        of queue: CommandQueue, isBackingOff: Bool = false, _ context: NodeContext
+    ) {
+        queue.chunkBytesLoaded += queue.round.loadedChunks.values.reduce(0) { $0 + $1.count }
         guard !passReadsToProposer(queue, context) else { return }
-        queue.waiting.insert(contentsOf: round.batch, at: 0)
+        queue.waiting.insert(contentsOf: queue.round.batch, at: 0)
         queue.endRound()
-        queues.markReady(queue)
+        if isBackingOff { queue.state = .backingOff } else { queues.markReady(queue) }
     }
 
     /// Ends a round of reads that has met a write. A ballot here would preempt the key's proposer,
@@ -299,8 +330,8 @@ package struct Proposer {
     private mutating func passReadsToProposer(_ queue: CommandQueue, _ context: NodeContext)
         -> Bool
     {
-        guard let round = queue.round, round.ballot == nil,
-            round.batch.allSatisfy(\.mayRunOnAnyOwner)
+        let round = queue.round
+        guard round.ballot == nil, round.batch.allSatisfy(\.mayRunOnAnyOwner)
         else { return false }
         for var queued in round.batch {
             queued.needsProposer = true
@@ -314,22 +345,21 @@ package struct Proposer {
     }
 
     /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
-    private mutating func backOff(_ key: GrepvineKey, _ context: NodeContext) {
-        guard let queue = queues[key] else { return }
+    private mutating func backOff(_ queue: CommandQueue, _ context: NodeContext) {
         context.metrics.atomicCommandRetries += 1
         guard !passReadsToProposer(queue, context) else { return }
-        (queue.needsPromise, queue.isBackingOff) = (true, true)
+        queue.needsPromise = true
         queue.conflicts += 1
-        requeueRound(key, context)
+        requeueRound(of: queue, isBackingOff: true, context)
         let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(64))
         let maxDelay = backoff.delay(doublings: queue.conflicts).wholeMilliseconds
         let delay = Int64(FastHash.fold(context.nextID(), context.clock.origin) % UInt64(maxDelay))
-        context.schedule(.atomicCommandRetry(key), after: .milliseconds(1 + delay))
+        context.schedule(.atomicCommandRetry(queue.key), after: .milliseconds(1 + delay))
     }
 
     package mutating func endBackoff(_ key: GrepvineKey) {
-        guard let queue = queues[key], queue.isBackingOff else { return }
-        queue.isBackingOff = false
+        guard let queue = queues[key], queue.state == .backingOff else { return }
+        queue.state = .idle
         queues.markReady(queue)
     }
 
@@ -342,22 +372,25 @@ package struct Proposer {
     // The proposer applies the commands to its own copy before phase 1, which shows whether the
     // round needs a promise. If phase 1 returns the same version, the commands run only once.
 
-    /// Sets the local copy of a new round, and gives the round a ballot unless the copy shows that
-    /// the commands change nothing. A wrong prediction costs one round trip.
-    private mutating func plan(
+    /// Returns the local copy of a new round, and gives the round a ballot unless the copy shows
+    /// that the commands change nothing. A wrong prediction costs one round trip.
+    private func plan(
         _ round: CommandQueue.Round, of queue: CommandQueue, _ context: NodeContext,
         _ replica: LocalReplica
-    ) {
+    ) -> CommandQueue.LocalCopy? {
         let mayWrite = round.batch.contains(where: \.command.mayWrite)
         // The orphan collector deletes the chunks of a collection that is replaced unread.
         let isBlind = round.batch.allSatisfy { $0.command.mutation?.isBlind == true }
         guard isBlind || mayKeepLocalCopy(for: queue, context, replica),
             let stored = replica.localCopy(of: queue.key, queue.hash, withValue: !isBlind, context)
-        else { return assignBallot(to: round, if: mayWrite || queue.needsPromise, context) }
+        else {
+            assignBallot(to: round, if: mayWrite || queue.needsPromise, context)
+            return nil
+        }
         var copy = CommandQueue.LocalCopy(stored)
         if case .value(let record) = stored { copy.size = record.value.count }
         if mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize {
-            let result = evaluate(round, on: queue.key, stored, context, replica)
+            let result = evaluate(queue, stored, context, replica)
             let needsRewrite =
                 round.rewrites || result.isBelowFence || !result.missingChunks.isEmpty
             assignBallot(
@@ -375,8 +408,7 @@ package struct Proposer {
             assignBallot(to: round, if: mayWrite || queue.needsPromise, context)
             copy.result = .open(stored, nil)
         }
-        localCopyBytes += copy.size
-        round.localCopy = copy
+        return copy
     }
 
     private func assignBallot(
@@ -393,11 +425,8 @@ package struct Proposer {
         guard let ballot = round.ballot, result.before?.contentType.isChunked != true,
             context.split(result.after, of: queue.key, under: ballot) == nil
         else { return nil }
-        return AcceptRequest(
-            Record(queue.key, result.after, ballot), for: .atomic(queue), isSingleRecord: true,
-            replies: round.forwardedReplies,
-            admission: WriteAdmission(of: round.batch, from: result.before, to: result.after),
-            level: round.level)
+        let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
+        return queue.acceptRequest(for: Record(queue.key, result.after, ballot), admission)
     }
 
     /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
@@ -415,28 +444,33 @@ package struct Proposer {
 
     /// Removes the local copy from a round whose phase 1 has ended.
     private mutating func takeLocalCopy(of round: CommandQueue.Round) -> CommandQueue.LocalCopy? {
-        localCopyBytes -= round.localCopy?.size ?? 0
-        return round.localCopy.take()
+        guard case .reading(let copy) = round.stage else {
+            invariantFailure(rule: "C1", "phase 1 of a round ends once")
+        }
+        round.stage = .reading(nil)
+        localCopyBytes -= copy?.size ?? 0
+        return copy
     }
 
     /// Applies the round's commands to the outcome of a read, and stores their replies.
-    private mutating func evaluate(
-        _ round: CommandQueue.Round, on key: GrepvineKey, _ outcome: ReadCoordinator.Outcome,
+    private func evaluate(
+        _ queue: CommandQueue, _ outcome: ReadCoordinator.Outcome,
         _ context: NodeContext, _ replica: LocalReplica
     ) -> CommandQueue.Evaluation {
+        let round = queue.round
         var value: StoredValue?
         if case .value(let record) = outcome { value = StoredValue(record) }
-        let chunks = value?.contentType.isChunked == true ? ChunkCache(round.chunks.loaded) : nil
+        let chunks = value?.contentType.isChunked == true ? ChunkCache(round.loadedChunks) : nil
         value?.chunks = chunks
         var result = CommandQueue.Evaluation(
             version: outcome.storedVersion, before: value,
-            after: round.usesChunks && round.chunks.isEvicted ? nil : value)
+            after: round.isEvicted ? nil : value)
         round.replies.removeAll(keepingCapacity: true)
         result.hasChanged = apply(
-            round, on: key, to: &result.after, result.version, context, replica)
+            round, on: queue.key, to: &result.after, result.version, context, replica)
         result.isBelowFence = result.version < round.fenceLimit
         guard let chunks else { return result }
-        queues[key]?.chunkBytesLoaded = chunks.bytesRead
+        queue.chunkBytesLoaded = chunks.bytesRead
         if !chunks.isComplete {
             result.missingChunks = chunks.namesToLoad(of: value)
             (result.after, result.hasChanged) = (value, false)
@@ -445,7 +479,7 @@ package struct Proposer {
     }
 
     /// Returns whether the commands have changed the value.
-    private mutating func apply(
+    private func apply(
         _ round: CommandQueue.Round, on key: GrepvineKey, to value: inout StoredValue?,
         _ version: GrepvineVersion,
         _ context: NodeContext, _ replica: LocalReplica
@@ -526,27 +560,26 @@ package struct Proposer {
     /// Loads the chunks of a large collection that a command needs, locally or with quorum reads,
     /// and then evaluates all commands of the Paxos round again.
     private mutating func loadChunks(
-        _ names: [[UInt8]], of collection: GrepvineKey, _ outcome: ReadCoordinator.Outcome,
+        _ names: [[UInt8]], for queue: CommandQueue, _ outcome: ReadCoordinator.Outcome,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let deadline = queues[collection]?.round?.deadline else { return }
+        let round = queue.round
         var missing: [[UInt8]] = []
         for name in names {
-            if let chunk = replica.localChunk(name, of: collection, context) {
-                queues[collection]?.round?.chunks.loaded[name] = chunk
+            if let chunk = replica.localChunk(name, of: queue.key, context) {
+                round.loadedChunks[name] = chunk
             } else {
                 missing.append(name)
             }
         }
         guard !missing.isEmpty else {
-            return continueRound(on: collection, reading: outcome, context, replica)
+            return continueRound(of: queue, reading: outcome, nil, context, replica)
         }
-        queues[collection]?.round?.chunks.outcome = outcome
-        queues[collection]?.round?.chunks.reading = Set(missing)
+        round.stage = .loadingChunks(RoundChunkReads(missing, root: outcome))
+        let deadline = round.deadline
         for name in missing {
             context.read(
-                InternalKey.chunk(name, of: collection), under: nil,
-                for: .chunk(collection, name),
+                InternalKey.chunk(name, of: queue.key), under: nil, for: .chunk(queue.key, name),
                 until: deadline)
         }
     }
@@ -556,73 +589,62 @@ package struct Proposer {
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         // The read may belong to an earlier round, which has failed.
-        guard let state = queues[collection]?.round?.chunks, let outcome = state.outcome,
-            queues[collection]?.round?.chunks.reading.remove(name) != nil
+        guard let queue = queues[collection], queue.state == .running,
+            case .loadingChunks(let reads) = queue.round.stage, reads.names.remove(name) != nil
         else { return }
+        let round = queue.round
         switch found {
-        case .value(let record): queues[collection]?.round?.chunks.loaded[name] = record.value
+        case .value(let record): round.loadedChunks[name] = record.value
         case .failed(let quorumFailure):
-            replica.releaseEverywhere(queues[collection]?.round?.ballot, on: collection, context)
-            let failure = context.failure(for: quorumFailure)
-            return finishRound(collection, .failure(failure), context)
-        case .evicted: queues[collection]?.round?.chunks.isEvicted = true
+            replica.releaseEverywhere(round.ballot, on: collection, context)
+            return finishRound(of: queue, .failure(context.failure(for: quorumFailure)), context)
+        case .evicted: round.isEvicted = true
         case .tombstone, .expired, .absent:
-            queues[collection]?.round?.chunks.isIncomplete = true
+            reads.isIncomplete = true
             // Another node deleted the chunk before it received the pin. Removing the pin makes the
             // reader restart. The missing chunk is data loss only if the current root lists it.
-            if replica.pinnedChunks.unpin(name, of: collection), case .value(let root) = outcome,
+            if replica.pinnedChunks.unpin(name, of: collection), case .value(let root) = reads.root,
                 !RootRecord.chunkNames(in: root.value).contains(name)
             {
-                queues[collection]?.versionWithMissingChunks = nil
+                queue.versionWithMissingChunks = nil
             }
         }
-        guard let round = queues[collection]?.round, round.chunks.reading.isEmpty else { return }
-        guard round.chunks.isIncomplete, !round.chunks.isEvicted else {
-            return continueRound(on: collection, reading: outcome, context, replica)
+        guard reads.names.isEmpty else { return }
+        guard reads.isIncomplete, !round.isEvicted else {
+            return continueRound(of: queue, reading: reads.root, nil, context, replica)
         }
         replica.releaseEverywhere(round.ballot, on: collection, context)
         // Another writer may have replaced the chunk after the main record was read, so restart the
         // round. If the main record is then unchanged, the chunk is lost.
-        guard queues[collection]?.versionWithMissingChunks == outcome.version else {
-            queues[collection]?.versionWithMissingChunks = outcome.version
-            return requeueRound(collection, context)
+        guard queue.versionWithMissingChunks == reads.root.version else {
+            queue.versionWithMissingChunks = reads.root.version
+            return requeueRound(of: queue, context)
         }
-        finishRound(collection, .failure(GrepvineFailure.chunkLost(of: collection)), context)
+        finishRound(of: queue, .failure(.chunkLost(of: collection)), context)
     }
 
-    /// Starts phase 2 by writing the round's result. The new chunks of a chunked collection are
-    /// written before its main record.
-    ///
-    /// - Parameter old: The value before the round, used to find the chunks that are dropped.
-    private mutating func write(
-        _ value: StoredValue?, replacing old: StoredValue?, on key: GrepvineKey,
-        under ballot: GrepvineVersion,
+    /// Writes the round's result. The new chunks of a chunked collection are written before its
+    /// main record.
+    private func write(
+        _ result: CommandQueue.Evaluation, of queue: CommandQueue, under ballot: GrepvineVersion,
         _ context: NodeContext
     ) {
-        guard let queue = queues[key] else { return }
-        let split = context.split(value, of: key, under: ballot)
-        let mainRecord = Record(key, split?.value ?? value, ballot)
-        let dropped = mainRecord.chunksDropped(from: old)
-        queues[key]?.round?.chunks.dropped = dropped
-        var records = (split?.chunks ?? []).map {
-            (chunk: Record($0, ballot), base: $0.base(in: key, dropping: dropped))
+        let (round, key) = (queue.round, queue.key)
+        let admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
+        let split = context.split(result.after, of: key, under: ballot)
+        let root = Record(key, split?.value ?? result.after, ballot)
+        round.droppedChunks = root.chunksDropped(from: result.before)
+        let chunks = (split?.chunks ?? []).map {
+            (chunk: Record($0, ballot), base: $0.base(in: key, dropping: round.droppedChunks))
         }
-        let admission = queues[key]?.round?.admission ?? .ordinary
-        guard !records.isEmpty else {
-            return context.write(
-                mainRecord, for: .atomic(queue), isSingleRecord: true,
-                replies: queues[key]?.round?.forwardedReplies ?? [], admission: admission,
-                level: queue.round?.level ?? .quorum)
+        guard !chunks.isEmpty else {
+            return accept(queue.acceptRequest(for: root, admission), in: round, context)
         }
-        queues[key]?.round?.chunks.mainRecord = mainRecord
+        let writes = RoundChunkWrites(chunks, root: root, admission)
+        round.stage = .storingChunks(writes)
         // Chunks that do not fit into a peer's output buffer would be dropped.
-        var (space, count) = (context.limits.maxPeerOutputBytes / 4, 0)
-        while space >= 0, let (chunk, base) = records.popLast() {
-            context.write(chunk, for: .chunk(chunk.key, ballot), admission: admission, base: base)
-            (space, count) = (space - chunk.key.bytes.count - chunk.value.count, count + 1)
-        }
-        queues[key]?.round?.chunks.outstanding = count
-        queues[key]?.round?.chunks.unsent = records
+        var space = context.limits.maxPeerOutputBytes / 4
+        while space >= 0, let size = writes.sendNext(context) { space -= size }
     }
 
     package mutating func handleChunkWrite(
@@ -630,29 +652,17 @@ package struct Proposer {
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let (collection, name) = InternalKey.parseChunk(chunk.bytes),
-            queues[collection]?.round?.ballot == ballot
-        else { return }
-        if outcome.mayHaveStored { queues[collection]?.round?.chunks.added.append(name) }
+            let queue = queues[collection],
+            case .storingChunks(let writes) = queue.round.stage, writes.root.version == ballot
+        else { invariantFailure("the round \(ballot) awaits the writes of all of its chunks") }
+        if outcome.mayHaveStored { queue.round.addedChunks.append(name) }
         if let failure = outcome.chunkFailure(context) {
-            queues[collection]?.round?.chunks.failure = failure
-            queues[collection]?.round?.chunks.unsent = []
+            (writes.failure, writes.unsent) = (failure, [])
         }
-        if let (next, base) = queues[collection]?.round?.chunks.unsent.popLast() {
-            let admission = queues[collection]?.round?.admission ?? .ordinary
-            return context.write(
-                next, for: .chunk(next.key, ballot), admission: admission, base: base)
-        }
-        queues[collection]?.round?.chunks.outstanding -= 1
-        guard let queue = queues[collection], let round = queue.round,
-            round.chunks.outstanding == 0,
-            let record = round.chunks.mainRecord
-        else { return }
-        if let failure = round.chunks.failure {
-            return abortRound(of: queue, failure, context, replica)
-        }
-        context.write(
-            record, for: .atomic(queue), isSingleRecord: true, replies: round.forwardedReplies,
-            admission: round.admission, level: round.level)
+        writes.outstanding -= 1
+        guard writes.sendNext(context) == nil, writes.outstanding == 0 else { return }
+        if let failure = writes.failure { return abortRound(of: queue, failure, context, replica) }
+        accept(queue.acceptRequest(for: writes.root, writes.admission), in: queue.round, context)
     }
 
     // MARK: Forwarded commands and replies

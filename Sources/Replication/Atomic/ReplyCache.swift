@@ -94,6 +94,7 @@ package struct ReplyCache {
     // MARK: Lookup
 
     mutating func reply(to id: ForwardedCommandID) -> CachedReply? {
+        invariant(table != nil || indexedBytes == 0, rule: "C6", "a new table covers both logs")
         if table == nil {
             table = [:]
             addToTable(previous.bytes[...])
@@ -114,8 +115,8 @@ package struct ReplyCache {
                 table?[id] = CachedReply(version: version, response: response)
             }
         }
+        invariant(reader.remaining == 0, rule: "C6", "a lookup sees every cached reply")
     }
-
 }
 
 /// Encodes and iterates over the replies to forwarded commands that follow the header of a `write`

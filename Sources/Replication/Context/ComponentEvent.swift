@@ -70,7 +70,7 @@ package enum ComponentEvent {
     /// A round that has waited for a `TimeSlice` may start.
     case roundDue(CommandQueue)
     /// A long transaction that has waited for a `TimeSlice` may take its next step.
-    case stepDue(UInt64)
+    case stepDue(TransactionID)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key is about to get a new version without a change of its value.
@@ -87,9 +87,9 @@ package enum ComponentEvent {
     /// The Pub/Sub messages that have waited for a `TimeSlice` may be delivered.
     case publicationsDue
     /// A transaction requests the subscriber counts of all nodes.
-    indirect case pollSubscribers(SubscribersQuery, transaction: UInt64)
+    indirect case pollSubscribers(SubscribersQuery, transaction: TransactionID)
     /// The subscriber counts that a transaction requested, by channel or pattern.
-    indirect case subscribersPolled(SubscribersQuery, [[UInt8]: Int], transaction: UInt64)
+    indirect case subscribersPolled(SubscribersQuery, [[UInt8]: Int], transaction: TransactionID)
 }
 
 /// A read on behalf of an atomic command or a transaction. It is at QUORUM unless its purpose

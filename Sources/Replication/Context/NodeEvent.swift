@@ -27,7 +27,7 @@ package enum NodeEvent {
     /// The result of `NodeEffect.compress`.
     indirect case compressed(CompressionJob.Result)
     /// The result of `NodeEffect.execute`, and the ID of its task.
-    indirect case executed(TransactionExecution, UInt64)
+    indirect case executed(TransactionExecution, TransactionID)
     /// The result of `NodeEffect.credentials`.
     case credentials(CredentialTask.Result)
     /// A client disconnected; its streams and waiting requests are dropped.

@@ -45,7 +45,7 @@ package enum TimerEvent {
     /// Retries the atomic commands on a key after they were preempted.
     case atomicCommandRetry(GrepvineKey)
     /// Restarts a transaction.
-    case transactionRetry(UInt64)
+    case transactionRetry(TransactionID)
     /// The next step of `IntentReleases`.
     case intentReleases
     case flush(UInt64)

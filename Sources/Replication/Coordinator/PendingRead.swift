@@ -21,7 +21,7 @@ package struct PendingRead {
         /// locks the key against other writers (an intent) until the transaction is resolved.
         /// A watched key without a record counts as evicted if records after its `removalBound`
         /// have been purged or flushed.
-        case transaction(UInt64, CommitRecord.ID?, removalBound: HybridTimestamp?)
+        case transaction(TransactionID, CommitRecord.ID?, removalBound: HybridTimestamp?)
         /// The read of WATCH. Writes with timestamps up to `earlier` began before the command.
         case watch(RequestID, earlier: HybridTimestamp)
         /// The read of one part of a large commit record, to recover its transaction.
@@ -42,7 +42,7 @@ package struct PendingRead {
     /// The reply or transaction that waits until a read for `Purpose.zone` succeeds or fails.
     package enum ZoneWaiter {
         case reply(Response, RequestID)
-        case transaction(UInt64)
+        case transaction(TransactionID)
     }
 
     let key: GrepvineKey

@@ -14,7 +14,7 @@ package struct PendingWrite {
         /// chunk's key and the round's ballot.
         case chunk(GrepvineKey, GrepvineVersion)
         /// The write of one of a transaction's keys, or of its commit record.
-        case transaction(UInt64, isCommitted: Bool)
+        case transaction(TransactionID, isCommitted: Bool)
         /// A write that completes a committed transaction on behalf of its failed coordinator.
         case transactionRecovery(CommitRecord.ID)
         /// The deletion of an obsolete commit record or chunk. The outcome is ignored.

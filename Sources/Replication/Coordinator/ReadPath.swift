@@ -192,6 +192,9 @@ package struct ReadPath: ~Copyable {
         if generalPath[id]?.ballot == nil, replica.promises.isLocked(replica.store.hash(of: key)) {
             reply.markProvisional()
         }
+        if !reply.isRecovering {
+            replica.checkCountingReply(to: generalPath[id]?.promise, replica.store.hash(of: key))
+        }
         if wantsValue, reply.state != .absent, reply.state != .evicted {
             reply.record = replica.loadRecord(key, partition, context)
         }

@@ -38,6 +38,9 @@ package struct WritePath: ~Copyable {
         _ mutation: Mutation, for client: ClientWrite, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        invariant(
+            mutation.isBlind || client.version != nil, rule: "W7",
+            "a write that depends on the stored record is a round")
         let (partition, level) = (Partition(of: client.key), client.level)
         let version = client.version ?? context.clock.next(at: context.now.wall)
         var record = Record.tombstone(client.key, version)

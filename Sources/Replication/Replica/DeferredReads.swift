@@ -124,6 +124,9 @@ extension LocalReplica {
             return
         }
         let reply = replicaRead(key, wantsValue: wantsValue, isPrepare: prepare != nil, context)
+        if reply.reply?.isRecovering == false {
+            checkCountingReply(to: prepare, store.hash(of: key, partition: partition))
+        }
         _ = context.send(.readReply, request, reply.body, to: sender)
     }
 

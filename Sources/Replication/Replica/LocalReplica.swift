@@ -77,7 +77,7 @@ extension LocalReplica {
             if ballot == nil, expected == nil, holdsBack(record, hash, isWeak: isWeak, context) {
                 return .promised
             }
-            if promise != nil { recordStore(of: record, hash) }
+            if promise != nil { recordStore(of: record, hash, under: ballot) }
             if ballot == record.version { promises.endRetry(on: hash) }
         }
         if withheld.isActive, withhold(record, hash, context) { return .acceptedWhileRecovering }
@@ -93,6 +93,10 @@ extension LocalReplica {
             // one, whose write must therefore not be acknowledged afterwards as applied and
             // overwritten.
             if promise != nil { endPromises(by: record, hash) }
+            costlyInvariant(
+                promises.ballot(of: hash) == promise
+                    || record.version.isReadModifyWrite && record.version >= promise ?? .zero,
+                rule: "C4", "only a write under the same or a higher ballot ends a promise")
             return acknowledgement(of: record.version, hash)
         // Only newer writes have arrived since the atomic command's read, so its write counts as
         // applied and then overwritten.
@@ -134,7 +138,7 @@ extension LocalReplica {
             return
         }
         if withheld.isActive, withhold(record, hash, context) { return }
-        if !promises.isEmpty { recordStore(of: record, hash) }
+        if !promises.isEmpty { recordStore(of: record, hash, under: nil) }
         switch store.merge(record, hash: hash, isCopy: true, admission: admission) {
         case .accepted:
             merged.accepted += 1
@@ -294,6 +298,9 @@ extension LocalReplica {
         _ promise: PaxosPrepareMessage, on key: GrepvineKey, _ hash: KeyHash,
         _ context: NodeContext
     ) -> Bool {
+        invariant(
+            partitions.countsForQuorum(hash.partition), rule: "C4",
+            "a replica that has lost its data makes no promise")
         let (ballot, transaction) = (promise.ballot, promise.transaction)
         // Abandoned promises must be able to end, so a takeover is never refused, and intents leave
         // room for the promises on commit records.
@@ -322,8 +329,17 @@ extension LocalReplica {
         return persistence.append(.provisional(key), to: &store)
     }
 
-    private func recordStore(of record: RecordView, _ hash: KeyHash) {
+    /// - Parameter ballot: That of the round whose write or repair the record is.
+    private func recordStore(of record: RecordView, _ hash: KeyHash, under ballot: GrepvineVersion?)
+    {
         let stored = store.find(record.key, hash)?.version ?? .zero
+        if stored < record.version, let promise = promises.ballot(of: hash),
+            record.version < promise
+        {
+            invariant(
+                ballot == promise || promises.isProvisional(record.version, of: hash), rule: "C2",
+                "\(record.version) is not stored below the promise \(promise)")
+        }
         promises.recordStore(of: record.version, replacing: stored, hash)
     }
 
@@ -951,7 +967,18 @@ extension LocalReplica {
                 prepare, on: keyStorage ?? GrepvineKey(Array(key)), hash, holding: reply.version,
                 context)
         else { return nil }
+        checkCountingReply(to: prepare, hash)
         return reply.version
+    }
+
+    /// Asserts what a coordinator concludes from a read reply that counts towards its quorum.
+    func checkCountingReply(to prepare: PaxosPrepareMessage?, _ hash: KeyHash) {
+        guard let prepare else {
+            return invariant(!promises.isLocked(hash), rule: "C3", "no read of a locked key counts")
+        }
+        invariant(
+            promises.ballot(of: hash) == prepare.ballot, rule: "C2",
+            "a replica that answers the prepare \(prepare.ballot) holds its promise")
     }
 
     /// Handles Paxos phase 2 for a record whose version is its ballot.

@@ -161,7 +161,7 @@ public struct NodeConfiguration: Sendable {
         /// An atomic command whose proposer failed is run again, even if it was already applied
         /// (violates C6).
         case repeatedCommands
-        /// A transaction writes its keys without a commit record (violates atomicity).
+        /// A transaction writes its keys without a commit record (violates C13).
         case partialTransactions
         /// Replies are sent before the records that they depend on are written to disk (violates
         /// D1).

@@ -3,12 +3,11 @@ import GrepvineDistCore
 /// The intents that finished attempts of transactions have yet to release. A large transaction
 /// releases them in steps, so that neither its node nor the replicas stall.
 struct IntentReleases {
-    private struct Attempt: Sendable {
-        var keys: ArraySlice<GrepvineKey>
-        let ballots: [GrepvineKey: GrepvineVersion]
+    struct Attempt: Sendable {
+        var slots: ArraySlice<TransactionAttempt.KeySlot>
         /// The keys whose writes release their intents.
         let written: Set<GrepvineKey>
-        let commit: CommitRecord.ID?
+        let commit: CommitRecord.ID
         let willRetry: Bool
     }
 
@@ -18,16 +17,10 @@ struct IntentReleases {
 
     /// Releases the first intents of an attempt, and keeps the others for `advance`.
     mutating func begin(
-        _ run: RunningTransaction, willRetry: Bool, _ commitIDs: inout CommitIDPool,
+        _ attempt: Attempt, _ commitIDs: inout CommitIDPool,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard !run.ballots.isEmpty else { return }
-        // If the replicas reject the write of a single-key transaction, its intent remains.
-        let hasWritten = run.isCommitted || run.stage == .writing && run.failure == nil
-        var attempt = Attempt(
-            keys: run.readKeys[...], ballots: run.ballots,
-            written: hasWritten ? run.writes.keys : [],
-            commit: run.commit, willRetry: willRetry)
+        var attempt = attempt
         repeat {
             guard Self.step(&attempt, &commitIDs, context, replica) else { return }
         } while context.isSoleOwner
@@ -51,17 +44,16 @@ struct IntentReleases {
         _ attempt: inout Attempt, _ commitIDs: inout CommitIDPool, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        for key in attempt.keys.takeStep(keys: context.stepKeys, size: { $0.bytes.count })
-        where !attempt.written.contains(key) {
+        for slot in attempt.slots.takeStep(keys: context.stepKeys, size: { $0.key.bytes.count })
+        where !attempt.written.contains(slot.key) {
             replica.releaseEverywhere(
-                attempt.ballots[key], on: key, willRetry: attempt.willRetry, context)
+                slot.ballot, on: slot.key, willRetry: attempt.willRetry, context)
         }
-        guard let commit = attempt.commit else { return !attempt.keys.isEmpty }
-        guard attempt.keys.isEmpty else {
-            context.reportProgress(of: commit)
+        guard attempt.slots.isEmpty else {
+            context.reportProgress(of: attempt.commit)
             return true
         }
-        commitIDs.release(commit.index)
+        commitIDs.release(attempt.commit.index)
         return false
     }
 }

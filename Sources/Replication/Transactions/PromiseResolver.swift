@@ -104,6 +104,8 @@ package struct PromiseResolver {
         _ response: Response, of transaction: CommitRecord.ID, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        invariant(
+            recoveries[transaction]?.value.isEmpty == true, "a recovery reads its record once")
         guard case .atomic(let reply, _) = response else {
             recoveries[transaction] = nil
             return
@@ -139,6 +141,7 @@ package struct PromiseResolver {
         for transaction: CommitRecord.ID, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
+        // The first owner's reply may have been enough.
         switch recoveries[transaction]?.deltas[key]?.receive(outcome, from: owner) {
         case nil, .wait: return
         case .write(let record): recoveries[transaction]?.unwritten.append(record)
@@ -171,6 +174,9 @@ package struct PromiseResolver {
         _ outcome: WriteCoordinator.Outcome, of transaction: CommitRecord.ID,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
+        invariant(
+            recoveries[transaction]?.outstanding ?? 0 > 0, rule: "C13",
+            "a recovery awaits all of its writes")
         recoveries[transaction]?.outstanding -= 1
         if case .failed = outcome { recoveries[transaction]?.hasFailed = true }
         guard recoveries[transaction]?.outstanding == 0 else { return }
@@ -183,8 +189,10 @@ package struct PromiseResolver {
         of transaction: CommitRecord.ID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard var recovery = recoveries.removeValue(forKey: transaction),
-            !recovery.hasFailed
-        else { return }
+            recovery.outstanding == 0, recovery.deltas.isEmpty
+        else { invariantFailure(rule: "C13", "a recovery continues after its reads and writes") }
+        // The intents stay, and lead to another attempt (rule C4).
+        guard !recovery.hasFailed else { return }
         let deadline = context.now.instant + context.timeouts.operation
         let step = recovery.unwritten.takeStep()
         if !step.isEmpty {

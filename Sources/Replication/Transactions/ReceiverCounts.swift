@@ -18,7 +18,7 @@ struct ReceiverCounts {
 
     /// Starts a round for the channels that have no count yet, and returns the queries to send.
     mutating func beginRound(for channels: [[UInt8]]) -> [SubscribersQuery] {
-        guard rounds < Self.maxRounds else { return [] }
+        guard !channels.isEmpty, rounds < Self.maxRounds else { return [] }
         polled = []
         var bytes = 0
         for channel in channels where byChannel[channel] == nil && bytes < Self.maxRoundBytes {
@@ -43,26 +43,6 @@ struct ReceiverCounts {
         }
         outstandingPolls -= 1
         return outstandingPolls == 0
-    }
-}
-
-extension TransactionCoordinator {
-    /// Polls for the subscribers of the transaction's messages. Returns false if nothing is left to
-    /// count; otherwise the transaction is evaluated again when the counts have arrived.
-    mutating func startCountingReceivers(for id: UInt64, _ context: NodeContext) -> Bool {
-        guard let channels = transactions[id]?.messages.map(\.channel), !channels.isEmpty,
-            let queries = transactions[id]?.receivers.beginRound(for: channels)
-        else { return false }
-        for query in queries { context.emit(.pollSubscribers(query, transaction: id)) }
-        return !queries.isEmpty
-    }
-
-    package mutating func handleSubscriberCounts(
-        _ counts: [[UInt8]: Int], _ query: SubscribersQuery, for id: UInt64,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard transactions[id]?.receivers.add(counts, for: query) == true else { return }
-        evaluate(id, context, replica)
     }
 }
 

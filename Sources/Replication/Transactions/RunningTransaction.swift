@@ -1,168 +1,184 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineStorage
 
-/// The coordinator's state for a transaction in progress. The transaction
-/// reads its keys under intents, which are Paxos promises that cannot be preempted, and then writes
-/// all of its changes or none.
-package struct RunningTransaction: Sendable {
+/// The coordinator's state for a transaction in progress. The transaction reads its keys under
+/// intents, which are Paxos promises that cannot be preempted, and then writes all of its changes
+/// or none. The object is reused for later transactions, so events name it by its `id`.
+final class RunningTransaction {
+    /// What the transaction waits for.
     enum Stage {
-        /// The keys are being read, and nothing has been written yet.
-        case reading
-        /// A long transaction waits, without locks, for those before it to finish their runs.
+        /// Its turn in the `TransactionQueue`, or the end of the group that it follows.
+        case queued(followsFailure: Bool)
+        /// The timer that starts its next attempt.
+        case paused
+        /// The runs of earlier long transactions. It has no locks meanwhile.
         case waitingForWorker
-        /// A long run is being performed on the worker thread.
+        case reading(Progress<GrepvineKey>)
+        /// The read of its commit record's key, which shows whether an intent has ended.
+        case verifyingIntents(CommitRecord.ID)
+        /// Its run on the worker thread.
         case executing
-        /// A transaction without locks reads its keys again, to see that none has changed.
-        case validating
-        /// The new chunks of large collections are being written.
-        case storingChunks
-        /// The owners are being asked for their free memory.
-        case reserving
-        /// The parts of a large commit record are being written.
-        case staging
-        /// The commit record is being written.
-        case committing
-        /// The keys are being written, after the commit record if one is needed.
-        case writing
+        /// The numbers of subscribers to the channels of its messages.
+        case countingReceivers
+        /// The second reads of an attempt without locks, which show that no key has changed.
+        case validating(Progress<GrepvineKey>)
+        /// The owners' reports of their free space.
+        case reserving(Changes, until: Instant)
+        case writing(WriteTarget, Changes, Progress<Record>)
     }
 
-    package let request: RequestID
+    /// What a transaction writes, in this order. It skips what it does not need.
+    enum WriteTarget {
+        /// The new chunks of large collections.
+        case chunks
+        /// The parts of a large commit record.
+        case commitParts
+        case commitRecord
+        case keys
+        /// The keys' replicas in this node's zone, which reads at LOCAL_QUORUM bring up to date.
+        case zone
+    }
+
+    /// The reads or writes of a stage, which a large transaction performs in several steps.
+    struct Progress<Item> {
+        /// The items of later steps.
+        var remaining: ArraySlice<Item>
+        /// The number of reads or writes in flight.
+        var outstanding = 0
+        var failure: GrepvineFailure?
+
+        mutating func finishOne(with failure: GrepvineFailure?) {
+            invariant(outstanding > 0, "each read or write of a transaction finishes once")
+            outstanding -= 1
+            if let failure { self.failure = failure }
+        }
+    }
+
+    /// The records of an attempt that has had its last run. A class, so that no stage copies them.
+    final class Changes {
+        var writes: TransactionWrites
+        var space = SpaceClaim()
+        /// References to the parts of the commit record, if it has any.
+        var commitParts: [Record] = []
+        /// Whether a quorum has accepted the commit record.
+        var hasCommitRecord = false
+
+        init(_ writes: TransactionWrites) { self.writes = writes }
+    }
+
+    /// What outlasts an attempt.
+    struct History {
+        /// Number of restarts after conflicts.
+        var conflicts = 0
+        /// The most bytes that an earlier attempt has read.
+        var bytesRead = 0
+        /// The time of the runs that have asked for more keys.
+        var discoveryTime = Duration.zero
+        /// The version of the collection of which an attempt found a chunk missing.
+        var versionWithMissingChunks: GrepvineVersion?
+        /// Whether the transaction was in a group that could not commit, and joins no other.
+        var runsAlone = false
+        var receivers = ReceiverCounts()
+    }
+
+    private(set) var request = RequestID.none
     /// The transaction itself, followed by those of its pipeline that may fit into a group.
-    let members: [TransactionGroup.Member]
+    private(set) var members: [TransactionGroup.Member] = []
     /// The size of the arguments in bytes.
-    let size: Int
+    private(set) var size = 0
     /// Whether the transaction replaces its keys without looking at their values, as MSET does.
-    let isBlind: Bool
+    private(set) var isBlind = false
     /// When the transaction stops retrying and replies to the client.
-    var deadline: Instant
-    var stage = Stage.reading
-    /// Number of reads or writes in flight.
-    var outstanding = 0
-    /// The values read so far; nil for a key that has no value.
-    var values: [GrepvineKey: StoredValue?] = [:]
-    /// The versions read so far, in the form that WATCH compares.
-    var versions: [GrepvineKey: GrepvineVersion] = [:]
-    var ballots: [GrepvineKey: GrepvineVersion] = [:]
-    /// The keys of `versions`, in the order in which their reads began. Chunks are left out.
-    var readKeys: [GrepvineKey] = []
-    /// The sizes of the values that a blind transaction has not kept.
-    var skippedSizes: [GrepvineKey: Int] = [:]
-    /// The records from which the deltas of the writes are computed.
-    var bases: [GrepvineKey: Record] = [:]
-    var bytesRead = 0
-    /// The most bytes that an earlier attempt has read.
-    var earlierBytesRead = 0
-    /// The keys that later steps will read, and the records that they will write.
-    var unread: ArraySlice<GrepvineKey> = []
-    var unwritten: ArraySlice<Record> = []
-    /// The records that have been written, and have yet to reach this node's zone.
-    var unconfirmed: ArraySlice<Record> = []
-    /// References to the parts of the commit record, if it has any.
-    var commitParts: [Record] = []
-    var space = SpaceClaim()
-    /// When the owners must have reported their free memory.
-    var spaceDeadline = Instant.distantFuture
-    /// Whether the transaction that was ahead of this one in the `TransactionQueue` has failed.
-    var followsFailure = false
-    /// The transactions that commit together with the current attempt.
-    var group = TransactionGroup()
-    /// Whether the transaction was in a group that could not commit, and joins no other.
-    var runsAlone = false
-    /// The ID of the transaction's commit record, assigned when the transaction first takes Paxos
-    /// ballots to lock its keys.
-    var commit: CommitRecord.ID?
-    /// The bound for the keys that a transaction without locks has found absent (rule C9).
-    var removalBound = HybridTimestamp(rawValue: 0)
-    /// When the attempt asked for its first intent.
-    var lockedAt = Instant.start
-    /// The result of the latest run, which stands if the keys that it assumed prove to be current.
-    var provisional: TransactionRunResult?
-    var writes = TransactionWrites()
-    var chunks = TransactionChunkState()
-    /// The version of the collection of which an earlier attempt found a chunk missing.
-    var versionWithMissingChunks: GrepvineVersion?
-    /// The failure of a read or write in the current attempt, if any.
-    var failure: GrepvineFailure?
-    /// The replies of this transaction and of the followers in its group.
-    var replies: [CommandReply] = []
-    var rewrittenCommand: [[UInt8]]?
-    var messages: [(channel: [UInt8], payload: [UInt8])] = []
-    var receivers = ReceiverCounts()
-    /// Whether the keys are read without locking them (without intents). A blocking command that
-    /// expects no data checks in this way whether it has anything to write, and a transaction that
-    /// only reads needs no locks unless its keys keep changing.
-    var isProbing: Bool
-    /// Whether the transaction runs on the worker thread.
+    var deadline = Instant.start
+    /// Whether attempts lock their keys; once true, it stays so. A blocking command that expects no
+    /// data begins without locks, and so does a block that only reads.
+    var takesLocks = false
+    /// Whether runs are performed on the worker thread; once true, it stays so.
     var isLong = false
-    /// Number of restarts after conflicts.
-    var conflicts = 0
-    /// Whether the transaction waits for a timer to start its next attempt.
-    var isPaused = false
+    var stage = Stage.paused
+    var attempt = TransactionAttempt()
+    var history = History()
 
-    /// The time of the runs that have asked for more keys.
-    var discoveryTime = Duration.zero
+    /// Assigns a new or cleared object to a transaction.
+    func assign(_ members: [TransactionGroup.Member], _ request: RequestID, until end: Instant) {
+        (self.members, self.request, deadline) = (members, request, end)
+        (size, isBlind) = (transaction.size, transaction.isBlind)
+        isLong = keys.count > Self.maxBriefKeys
+    }
 
+    /// Forgets the attempt, which must have no intents.
+    func endAttempt() {
+        invariant(attempt.intents == nil, rule: "C4", "an attempt releases its intents")
+        history.bytesRead = max(history.bytesRead, attempt.bytesRead)
+        attempt.removeAll()
+        stage = .paused
+    }
+
+    /// Forgets a transaction that has ended.
+    func clear() {
+        attempt.removeAll()
+        (members, stage, history) = ([], .paused, History())
+    }
+
+    var id: TransactionID { members[0].id }
     var transaction: Transaction { members[0].transaction }
     /// The transaction's declared keys.
     var keys: [GrepvineKey] { members[0].keys }
     var weight: Int { members[0].weight }
 
-    /// Records the outcome of reading one key. Returns true once no read is outstanding.
-    mutating func recordRead(_ key: GrepvineKey, _ outcome: ReadCoordinator.Outcome) -> Bool {
-        var (value, version): (StoredValue?, GrepvineVersion) = (nil, .zero)
-        switch outcome {
-        case .value(let record):
-            let isNeeded = !isBlind || record.contentType.isChunked
-            if !isNeeded { skippedSizes[key] = record.value.count }
-            (value, version) = (isNeeded ? StoredValue(record) : StoredValue([]), record.version)
-            if stage == .reading { bytesRead += record.value.count }
-        case .tombstone(let last), .evicted(let last), .expired(let last): version = last
-        case .absent, .failed: break
+    var changes: Changes? {
+        switch stage {
+        case .reserving(let changes, _), .writing(_, let changes, _): changes
+        default: nil
         }
-        defer { outstanding -= 1 }
-        guard stage == .reading else {
-            if versions[key] != version.watched(hasValue: value != nil) {
-                failure = failure ?? GrepvineFailure(.conflict, "a key has changed during the read")
-            }
-            return outstanding == 1
-        }
-        if InternalKey.contains(key.bytes) {
-            chunks.bytes += value?.sizeBound ?? 0
-            let wasEvicted = if case .evicted = outcome { true } else { false }
-            if value == nil { chunks.unavailable[key] = wasEvicted }
-        }
-        values[key] = .some(value)
-        versions[key] = version.watched(hasValue: value != nil)
-        return outstanding == 1
-    }
-
-    /// Forgets what an attempt has read, before the next one starts.
-    mutating func reset() {
-        earlierBytesRead = max(earlierBytesRead, bytesRead)
-        (stage, failure, bytesRead) = (.reading, nil, 0)
-        (values, versions, skippedSizes, readKeys) = ([:], [:], [:], [])
-        (unread, unwritten, writes, group) = ([], [], TransactionWrites(), TransactionGroup())
-        (chunks, provisional, bases) = (TransactionChunkState(), nil, [:])
-        // The next attempt may abort because of WATCH, and must then publish nothing.
-        messages = []
     }
 
     /// Whether the transaction may hold its intents for longer than replicas normally allow.
     var isLarge: Bool {
-        let bytes = max(bytesRead, earlierBytesRead)
-        return isLong || max(weight, ballots.count + bytes >> 10, writes.chunks.count * 16) > 256
+        let load = attempt.slots.count + max(attempt.bytesRead, history.bytesRead) >> 10
+        return isLong || max(weight, load, (changes?.writes.chunks.count ?? 0) * 16) > 256
     }
 
     /// Whether a commit record is stored, so that all records will be written whatever happens.
-    var isCommitted: Bool { stage == .writing && writes.records.count > 1 }
+    var isCommitted: Bool {
+        guard case .writing(let target, let changes, _) = stage else { return false }
+        return (target == .keys || target == .zone) && changes.writes.records.count > 1
+    }
 
     /// Whether the transaction has sent no write yet.
-    var canBeCancelled: Bool { mayRunAgain || stage == .validating || stage == .reserving }
+    var canBeCancelled: Bool { if case .writing = stage { false } else { true } }
 
     /// Whether the attempt has not had its last run.
-    var mayRunAgain: Bool { stage == .reading || stage == .waitingForWorker || stage == .executing }
+    var mayRunAgain: Bool {
+        switch stage {
+        case .validating, .reserving, .writing: false
+        case .queued, .paused, .waitingForWorker, .reading, .verifyingIntents, .executing,
+            .countingReceivers:
+            true
+        }
+    }
+
+    /// Whether the attempt has read each watched key, and found the version that WATCH saw.
+    var hasWatchedVersions: Bool {
+        transaction.watched.allSatisfy {
+            attempt[$0.key]?.version?.isUnchanged(since: $0.value) == true
+        }
+    }
+
+    /// Stops the process, because an event has arrived that the stage cannot have caused.
+    func unexpected(
+        _ event: String, rule: StaticString? = nil, file: StaticString = #fileID, line: UInt = #line
+    ) -> Never {
+        // The name of the case, without the clients' data that it carries.
+        let name = Mirror(reflecting: stage).children.first?.label ?? "\(stage)"
+        invariantFailure(
+            rule: rule, "a transaction that is \(name) expects no \(event)",
+            file: file, line: line)
+    }
 }
 
+/// The limits on the time and memory of a transaction (docs/design/data-types.md).
 extension RunningTransaction {
     /// Maximum number of keys that a transaction reads or writes at a time, and their maximum total
     /// size. Larger transactions proceed in several steps.
@@ -172,8 +188,59 @@ extension RunningTransaction {
     /// and the bytes of chunks and undeclared keys.
     static let maxBriefKeys = 8 * maxStepKeys
     static let maxBriefBytes = 1 << 20
-    /// The most deltas in a commit record. Its recovery reads all of their bases at once.
-    static let maxDeltas = 128
+
+    var holder: MemoryHolder { MemoryHolder(.transactions, request) }
+
+    /// The size in bytes of the values that have been read and are kept.
+    var bytesKept: Int { isBlind ? 0 : attempt.bytesRead }
+
+    /// Gives a transaction that has waited for others its whole time.
+    func renewDeadline(_ context: NodeContext) {
+        deadline =
+            context.now.instant + context.timeouts.operation * (1 + weight / Self.maxStepKeys)
+    }
+
+    /// The limit for one run. A long block gets enough time for ordinary commands.
+    func timeLimit(_ context: NodeContext) -> Duration {
+        let limit = context.timeouts.script
+        guard case .commands(let commands) = transaction.body else { return limit }
+        return limit + min(Duration.microseconds(30 * commands.count), limit * 6)
+    }
+
+    /// Maximum bytes that the transaction may add and publish. Its arguments exist already.
+    func maxGrowth(_ context: NodeContext) -> Int {
+        let limit = max(context.limits.clientMemory / 2, 2 * context.clusterMaxValueSize)
+        return min(RecordStore.maxBatchSize, max(limit, size))
+    }
+
+    /// The bytes that the transaction may take now without waiting.
+    func allowance(_ context: NodeContext) -> Int {
+        let mayWait = transaction.reservedBytes == 0 && transaction.blockTimeout == nil
+        guard mayWait, context.budget.isShort || !context.hasFewPendingReplies else { return .max }
+        if context.hasFewPendingReplies, context.budget.hasRoom(for: holder) { return .max }
+        return MemoryBudget.largeSize + 2 * size + bytesKept
+            + context.budget.bytes(of: MemoryHolder(.reads, request))
+    }
+
+    /// Counts the transaction's arguments and `bytes` more in the budget, unless they are small.
+    func hold(_ bytes: Int, _ context: NodeContext) {
+        let total = max(size + bytes, transaction.reservedBytes)
+        if total >= MemoryBudget.smallSize { context.budget.hold(total, for: holder) }
+    }
+}
+
+extension RunningTransaction.Progress<GrepvineKey> {
+    /// Returns the keys of the next step, which count as in flight.
+    mutating func takeStep(_ context: NodeContext, _ replica: LocalReplica)
+        -> ArraySlice<GrepvineKey>
+    {
+        // The reads of a single node finish at once, and each further step would nest its calls.
+        let keys = remaining.takeStep(keys: context.stepKeys) {
+            context.isSoleOwner ? 0 : replica.expectedLength(of: $0, context)
+        }
+        outstanding += keys.count
+        return keys
+    }
 }
 
 extension ArraySlice {

@@ -11,14 +11,11 @@ package struct TrackedTransaction {
 
     init(_ run: RunningTransaction, succeeded: Bool) {
         (session, self.succeeded) = (run.request.session, succeeded)
-        writes = run.writes.records
+        writes = run.changes?.writes.records ?? []
         guard succeeded, run.transaction.tracking == .readsAndWrites else { return }
-        for key in run.versions.keys.sorted() where !InternalKey.contains(key.bytes) {
-            let value = run.values[key] ?? nil
-            // Applying the encoding of WATCH again restores the version of a tombstone.
-            let version = run.versions[key]?.watched(hasValue: value != nil) ?? .zero
-            let state = KeyState(version: version, exists: value != nil)
-            reads.append((VersionedKey(key: key, state: state), value))
+        for slot in run.attempt.slots.sorted(by: { $0.key < $1.key }) {
+            let state = KeyState(version: slot.storedVersion, exists: slot.value != nil)
+            reads.append((VersionedKey(key: slot.key, state: state), slot.value))
         }
     }
 }

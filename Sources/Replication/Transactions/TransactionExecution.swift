@@ -5,10 +5,11 @@ import GrepvineStorage
 /// One run of a transaction on the values that have been read. It refers to no state of the node,
 /// so a long one can be performed on another thread (docs/design/atomic-commands.md).
 package struct TransactionTask: Sendable {
-    /// The transaction's ID on its node.
-    package let id: UInt64
-    private let run: RunningTransaction
-    private let values: [GrepvineKey: StoredValue?]
+    package let id: TransactionID
+    private let transaction: Transaction
+    private let attempt: TransactionAttempt
+    private let receivers: [[UInt8]: Int]
+    private let bytesKept: Int
     private var commandContext: AtomicCommand.Context
     private let engine: NodeScriptEngine?
     private let time: Duration
@@ -20,8 +21,9 @@ package struct TransactionTask: Sendable {
     private var followerTimes: [Int64] = []
 
     /// - Parameter isBrief: Whether the run is on the node's thread, and must end soon.
-    init(_ id: UInt64, _ run: RunningTransaction, isBrief: Bool, _ context: NodeContext) {
-        (self.id, self.run, values) = (id, run, run.completeValues)
+    init(_ run: RunningTransaction, isBrief: Bool, _ context: NodeContext) {
+        (id, transaction, attempt) = (run.id, run.transaction, run.attempt)
+        (receivers, bytesKept) = (run.history.receivers.byChannel, run.bytesKept)
         (maxGrowth, maxReads) = (run.maxGrowth(context), context.limits.maxTransactionReads)
         (maxInputCount, allowance) = (context.limits.clientMemory / 128, run.allowance(context))
         time = isBrief ? context.briefRunTime : run.timeLimit(context)
@@ -32,7 +34,9 @@ package struct TransactionTask: Sendable {
         commandContext.microseconds = context.nextMicroseconds()
         commandContext.maxLoadSize = maxReads
         engine = context.configuration.scriptEngine
-        for _ in run.group.followers.indices { followerTimes.append(context.nextMicroseconds()) }
+        for _ in attempt.group.followers.indices {
+            followerTimes.append(context.nextMicroseconds())
+        }
     }
 
     /// Performs a long run, and also derives its records.
@@ -44,9 +48,9 @@ package struct TransactionTask: Sendable {
         clock: (@Sendable () -> Int64)?, localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionExecution {
         var execution = execute(engine?.makeEngine(), clock: clock, localValue: localValue)
-        if execution.isComplete, !execution.changes.isEmpty {
+        if execution.isComplete, !execution.changes.isEmpty, attempt.intents != nil {
             execution.writes = TransactionWrites(
-                execution.changes, of: run, chunkSize: commandContext.chunkSize)
+                execution.changes, of: attempt, chunkSize: commandContext.chunkSize)
             execution.changes = [:]
         }
         return execution
@@ -56,16 +60,18 @@ package struct TransactionTask: Sendable {
         _ engine: (any ScriptEngine)?, clock: (@Sendable () -> Int64)?,
         localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionExecution {
-        if let earlier = run.provisional, earlier.holds(for: values) {
-            return TransactionExecution(earlier, assumedKeys: [], values, of: run)
+        let values = attempt.inputs
+        if let earlier = attempt.provisional, earlier.holds(for: values) {
+            return TransactionExecution(earlier, assumedKeys: [], values, of: attempt)
         }
-        var followers = run.group.followers[...]
+        var followers = attempt.group.followers[...]
         while true {
-            let result = perform(with: followers, engine, clock: clock, localValue: localValue)
+            let result = perform(
+                with: followers, on: values, engine, clock: clock, localValue: localValue)
             let (working, count) = (result.context, result.replies.count)
             guard count > 1, working.isIncomplete || working.meter.exceeded != nil else {
                 return TransactionExecution(
-                    result, assumedKeys: working.assumedKeys, values, of: run)
+                    result, assumedKeys: working.assumedKeys, values, of: attempt)
             }
             // The last follower needs more than a group gives it, and will lead the next one.
             followers = followers.prefix(count - 2)
@@ -74,16 +80,14 @@ package struct TransactionTask: Sendable {
 
     /// Runs the transaction, and then followers until one of them or the group reaches a limit.
     private func perform(
-        with followers: ArraySlice<TransactionGroup.Member>, _ engine: (any ScriptEngine)?,
+        with followers: ArraySlice<TransactionGroup.Member>, on values: [GrepvineKey: StoredValue?],
+        _ engine: (any ScriptEngine)?,
         clock: (@Sendable () -> Int64)?, localValue: (GrepvineKey) -> StoredValue?
     ) -> TransactionRunResult {
-        let transaction = run.transaction
         var working = TransactionContext(
             values, listings: transaction.listings, database: transaction.database,
             isReadOnly: transaction.isReadOnly, commandContext)
-        (working.permissions, working.receivers) = (
-            transaction.permissions, run.receivers.byChannel
-        )
+        (working.permissions, working.receivers) = (transaction.permissions, receivers)
         working.meter = RunMeter(
             time: time, clock: clock, maxGrowth: maxGrowth, allowance: allowance)
         working.maxInputCount = maxInputCount
@@ -91,7 +95,7 @@ package struct TransactionTask: Sendable {
         var replies: [CommandReply] = []
         _ = working.reading { key in
             if !InternalKey.contains(key.bytes) { keyCount += 1 }
-            guard localBytes <= min(maxLocalBytes, min(maxReads, allowance) - run.bytesKept),
+            guard localBytes <= min(maxLocalBytes, min(maxReads, allowance) - bytesKept),
                 keyCount <= maxKeys
             else { return nil }
             let value = localValue(key)
@@ -111,14 +115,14 @@ package struct TransactionTask: Sendable {
             }
             return .null
         }
-        if run.bytesKept + localBytes > maxReads { working.meter.exceed(.reads) }
-        if run.bytesKept + localBytes > allowance { working.meter.exceed(.allowance) }
+        if bytesKept + localBytes > maxReads { working.meter.exceed(.reads) }
+        if bytesKept + localBytes > allowance { working.meter.exceed(.allowance) }
         if localBytes > maxLocalBytes, working.isIncomplete { working.meter.exceed(.time) }
         return TransactionRunResult(replies, working, chunkBytes: chunkBytes)
     }
 }
 
-/// The state in which a run has ended. It is a class to keep `RunningTransaction` small.
+/// The state in which a run has ended. It is a class to keep `TransactionAttempt` small.
 final class TransactionRunResult: Sendable {
     let replies: [CommandReply]
     let context: TransactionContext
@@ -159,8 +163,7 @@ package struct TransactionExecution: Sendable {
 
     fileprivate init(
         _ ended: TransactionRunResult, assumedKeys: [GrepvineKey],
-        _ values: [GrepvineKey: StoredValue?],
-        of run: RunningTransaction
+        _ values: [GrepvineKey: StoredValue?], of attempt: TransactionAttempt
     ) {
         let result = ended.context
         (replies, meter, messages) = (ended.replies, result.meter, result.messages)
@@ -169,7 +172,8 @@ package struct TransactionExecution: Sendable {
         for key in assumedKeys { assumedPartitions.insert(Partition(of: key)) }
         switch result.missingInput {
         // Read-ahead can name chunks that an earlier run has requested.
-        case .keys(let keys): neededKeys += Set(keys).filter { values[$0] == nil }.sorted()
+        case .keys(let keys):
+            neededKeys += Set(keys).subtracting(assumedKeys).filter { values[$0] == nil }.sorted()
         case .listing(let selection): neededListing = selection
         case nil: break
         }
@@ -180,12 +184,12 @@ package struct TransactionExecution: Sendable {
             return
         }
         // A collection of which a chunk was evicted is deleted.
-        for key in run.chunks.evicted { changes[key] = .some(nil) }
+        for key in attempt.evicted { changes[key] = .some(nil) }
         for entry in result.entries {
             // The delete of a missing key replaces its fence (rule C7).
             let replacesFence =
                 entry.value == nil && entry.effects.contains(.deleted)
-                && run.versions[entry.key]?.watched(hasValue: false).mayBeFence == true
+                && attempt[entry.key]?.version?.watched(hasValue: false).mayBeFence == true
             if replacesFence || entry.effects.contains(.overwritten)
                 || entry.effects.contains(.updated) && entry.value != entry.original
             {
@@ -217,21 +221,22 @@ struct TransactionWrites: Sendable {
     /// Approximate bytes that a record's header and index entry take.
     private static let recordOverhead = 48
 
-    init() {}
-
-    init(_ changes: [GrepvineKey: StoredValue?], of run: RunningTransaction, chunkSize: Int) {
+    init(_ changes: [GrepvineKey: StoredValue?], of attempt: TransactionAttempt, chunkSize: Int) {
         var dataGrowth = 0
         keys.reserveCapacity(changes.count)
         for (key, value) in changes.sorted(by: { $0.key < $1.key }) {
-            guard let ballot = run.ballots[key] else { continue }
-            let old = run.values[key] ?? nil
+            guard let slot = attempt[key], let ballot = slot.ballot else {
+                invariantFailure(
+                    rule: "C1", "'\(key)' was read under an intent before it is written")
+            }
+            let old = slot.value
             let split = value.flatMap { ChunkedWrite($0, of: key, under: ballot, size: chunkSize) }
             let record = Record(key, split?.value ?? value, ballot)
             records.append(record)
             keys.insert(key)
             recordBytes += Self.size(of: key, record.value.count)
             // A base that expires by itself could be gone when the delta is needed.
-            if let base = run.bases[key], base.expiry == nil || base.expiry == record.expiry {
+            if let base = slot.base, base.expiry == nil || base.expiry == record.expiry {
                 deltas[key] = ValueDelta(
                     record.value.span.bytes, against: base.value.span.bytes, version: base.version,
                     overhead: key.bytes.count)
@@ -244,7 +249,7 @@ struct TransactionWrites: Sendable {
             }
             if !dropped.isEmpty { droppedChunks.append((key, dropped)) }
             let size = value.map { Self.size(of: key, $0.dataSize) } ?? 0
-            let oldSize = old.map { Self.size(of: key, run.skippedSizes[key] ?? $0.dataSize) } ?? 0
+            let oldSize = old.map { Self.size(of: key, slot.skippedSize ?? $0.dataSize) } ?? 0
             growth[Partition(of: key), default: 0] += size - oldSize
             dataGrowth += size - oldSize
         }

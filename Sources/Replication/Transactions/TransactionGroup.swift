@@ -6,14 +6,14 @@ import GrepvineDistCore
 struct TransactionGroup: Sendable {
     struct Member: Sendable {
         /// The ID of the `RunningTransaction` that this one is, or in whose pipeline it is.
-        let id: UInt64
+        let id: TransactionID
         let transaction: Transaction
         let keys: [GrepvineKey]
         /// The number of keys plus the size of the arguments in KiB.
         let weight: Int
 
-        init(_ transaction: Transaction, keys: [GrepvineKey], of id: UInt64) {
-            (self.id, self.transaction, self.keys) = (id, transaction, keys)
+        init(_ transaction: Transaction, of id: TransactionID) {
+            (self.id, self.transaction, keys) = (id, transaction, transaction.keys)
             weight = max(1, keys.count) + transaction.size >> 10
         }
     }
@@ -33,12 +33,7 @@ struct TransactionGroup: Sendable {
 
     var isEmpty: Bool { followers.isEmpty }
 
-    /// The distinct IDs of the followers, in order.
-    var ids: [UInt64] {
-        followers.reduce(into: []) { if $0.last != $1.id { $0.append($1.id) } }
-    }
-
-    func contains(_ id: UInt64) -> Bool { followers.reversed().contains { $0.id == id } }
+    func contains(_ id: TransactionID) -> Bool { followers.reversed().contains { $0.id == id } }
 
     /// Adds members in order, up to the first that does not fit. Returns their keys that are new to
     /// the group, or nil if none has fitted.
@@ -72,5 +67,5 @@ struct TransactionGroup: Sendable {
     /// Ends the group after this many followers. The keys of the others stay locked.
     mutating func truncate(to count: Int) { followers.removeLast(max(0, followers.count - count)) }
 
-    mutating func remove(_ id: UInt64) { followers.removeAll { $0.id == id } }
+    mutating func remove(_ id: TransactionID) { followers.removeAll { $0.id == id } }
 }

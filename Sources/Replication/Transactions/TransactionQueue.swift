@@ -17,11 +17,11 @@ package struct TransactionQueue {
     /// Transactions up to this weight do not wait for the running ones to get lighter.
     private static let maxLightWeight = 16
 
-    private var entries: [UInt64: Entry] = [:]
-    private var byKey: [GrepvineKey: [UInt64]] = [:]
+    private var entries: [TransactionID: Entry] = [:]
+    private var byKey: [GrepvineKey: [TransactionID]] = [:]
     /// The transactions that are first in the queues of all their keys, and have not started.
-    private var light: ArraySlice<UInt64> = []
-    private var heavy: ArraySlice<UInt64> = []
+    private var light: ArraySlice<TransactionID> = []
+    private var heavy: ArraySlice<TransactionID> = []
     private var runningWeight = 0
 
     package var hasReady: Bool { !light.isEmpty || canStartHeavy }
@@ -32,7 +32,8 @@ package struct TransactionQueue {
     }
 
     /// Adds a transaction with distinct `keys`. See `RunningTransaction.weight`.
-    mutating func add(_ id: UInt64, keys: [GrepvineKey], weight: Int) {
+    mutating func add(_ id: TransactionID, keys: [GrepvineKey], weight: Int) {
+        invariant(entries[id] == nil, "a transaction is queued once")
         var entry = Entry(keys: keys, weight: weight)
         for key in keys {
             if byKey[key] != nil { entry.blockedKeys += 1 }
@@ -42,12 +43,12 @@ package struct TransactionQueue {
         if entry.blockedKeys == 0 { markReady(id, weight: weight) }
     }
 
-    private mutating func markReady(_ id: UInt64, weight: Int) {
+    private mutating func markReady(_ id: TransactionID, weight: Int) {
         if weight <= Self.maxLightWeight { light.append(id) } else { heavy.append(id) }
     }
 
     /// Returns a transaction that may start, which counts as running from now on.
-    package mutating func takeReady() -> UInt64? {
+    package mutating func takeReady() -> TransactionID? {
         guard let id = light.popFirst() ?? (canStartHeavy ? heavy.popFirst() : nil),
             let weight = entries[id]?.weight
         else { return nil }
@@ -57,7 +58,7 @@ package struct TransactionQueue {
     }
 
     /// Whether another transaction waits for a running one.
-    func hasSuccessors(_ id: UInt64) -> Bool {
+    func hasSuccessors(_ id: TransactionID) -> Bool {
         entries[id]?.keys.contains { byKey[$0]?.last != id } ?? false
     }
 
@@ -66,7 +67,7 @@ package struct TransactionQueue {
 
     /// For the newest transaction, returns a running one that it waits for, and those that are
     /// directly before it on its keys.
-    func blockers(of id: UInt64) -> (running: UInt64, previous: [UInt64])? {
+    func blockers(of id: TransactionID) -> (running: TransactionID, previous: [TransactionID])? {
         guard let entry = entries[id], entry.blockedKeys > 0 else { return nil }
         let queues = entry.keys.compactMap { byKey[$0]?.dropLast() }
         let running = queues.compactMap(\.first).first { entries[$0]?.isRunning == true }
@@ -79,7 +80,8 @@ package struct TransactionQueue {
     /// - Parameters:
     ///   - limit: How far the queue of each key is examined.
     ///   - accepts: Whether to add a transaction that qualifies.
-    func forEachFollower(of id: UInt64, atMost limit: Int, accepts: (UInt64) -> Bool) {
+    func forEachFollower(of id: TransactionID, atMost limit: Int, accepts: (TransactionID) -> Bool)
+    {
         guard let leader = entries[id], leader.isRunning else { return }
         // The number of chosen transactions at the front of each key's queue.
         var chosen = Dictionary(uniqueKeysWithValues: leader.keys.map { ($0, 1) })
@@ -96,7 +98,7 @@ package struct TransactionQueue {
 
     /// Removes a queued or running transaction. Returns the transactions that waited only for it.
     @discardableResult
-    mutating func remove(_ id: UInt64) -> [UInt64] {
+    mutating func remove(_ id: TransactionID) -> [TransactionID] {
         guard let entry = entries.removeValue(forKey: id) else { return [] }
         if !entry.isRunning {
             light.removeAll { $0 == id }
@@ -111,7 +113,7 @@ package struct TransactionQueue {
     }
 
     /// Removes a transaction from one key's queue. Returns its successor if that may now start.
-    private mutating func leave(_ key: GrepvineKey, _ id: UInt64) -> UInt64? {
+    private mutating func leave(_ key: GrepvineKey, _ id: TransactionID) -> TransactionID? {
         guard let position = byKey[key]?.firstIndex(of: id) else { return nil }
         byKey[key]?.remove(at: position)
         guard let next = byKey[key]?.first else {

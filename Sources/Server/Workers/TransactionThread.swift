@@ -9,7 +9,7 @@ import Synchronization
 /// The worker for long runs of scripts and blocks (docs/design/atomic-commands.md). It reads the
 /// node's copies of undeclared keys and chunks through the `NodeGate`.
 final class TransactionThread: Sendable {
-    private let worker: TaskThread<(TransactionExecution, UInt64)?>
+    private let worker: TaskThread<(TransactionExecution, TransactionID)?>
     private let discarded = Mutex<[any Sendable]>([])
     private let isCancelled = Atomic(false)
     private let skippedTime = Atomic<Int64>(0)
@@ -60,7 +60,7 @@ final class TransactionThread: Sendable {
 
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
-    func takeReports() -> [(TransactionExecution, UInt64)] {
+    func takeReports() -> [(TransactionExecution, TransactionID)] {
         worker.takeReports().compactMap { $0 }
     }
 

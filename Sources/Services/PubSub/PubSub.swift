@@ -538,7 +538,7 @@ package struct SubscribersReplyMessage: DecodablePeerMessage, WireStruct, Equata
 package struct PendingSubscribersQuery {
     package enum Requester {
         case client(RequestID)
-        case transaction(UInt64)
+        case transaction(TransactionID)
     }
 
     let requester: Requester

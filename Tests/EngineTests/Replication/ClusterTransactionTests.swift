@@ -110,16 +110,19 @@ struct ClusterTransactionTests {
         _ = TestRedisClient(cluster.nodes[1]).call("SUBSCRIBE", "c")
         _ = cluster.client.send(Self.block([["SET", "k", "1"], ["PUBLISH", "c", "sent"]]))
         func attemptWithMessages() -> RunningTransaction? {
-            cluster.nodes[0].node.transactions.transactions.values.first { !$0.messages.isEmpty }
+            cluster.nodes[0].node.transactions.transactions.values.first {
+                !$0.attempt.messages.isEmpty
+            }
         }
         // Deliver one direction at a time, to stop between the block's execution and its commit.
         for round in 0..<10 where attemptWithMessages() == nil {
             cluster.delayed = round % 2 == 0 ? (1, 0) : (0, 1)
             _ = cluster.exchange()
         }
-        var attempt = try #require(attemptWithMessages())
-        attempt.reset()
-        #expect(attempt.messages.isEmpty)
+        let run = try #require(attemptWithMessages())
+        run.attempt.intents = nil
+        run.endAttempt()
+        #expect(run.attempt.messages.isEmpty)
     }
 
     @Test("a transaction commits although plain writes keep overtaking its prepares")
@@ -192,9 +195,10 @@ struct ClusterTransactionTests {
         }
         _ = cluster.client.send(Self.block([["HKEYS", "h"], ["SET", "k", "v"]]))
         try Self.step(cluster) { large() != nil }
-        var retried = large()
-        retried?.reset()
-        #expect(retried?.isLarge == true)
+        let retried = try #require(large())
+        retried.attempt.intents = nil
+        retried.endAttempt()
+        #expect(retried.isLarge)
     }
 
     @Test("a read waits for the transaction that has locked its key")
@@ -248,6 +252,10 @@ struct ClusterTransactionTests {
     }
 }
 
+extension TransactionID: ExpressibleByIntegerLiteral {
+    package init(integerLiteral value: UInt64) { self.init(rawValue: value) }
+}
+
 @Suite("The queue of a node's transactions")
 struct TransactionQueueTests {
     @Test("transactions with a common key start in order, and others start at once")
@@ -269,11 +277,13 @@ struct TransactionQueueTests {
         let keys: [[GrepvineKey]] = [
             ["a", "b"], ["x"], ["a", "c"], ["c"], ["b"], ["b", "x"], ["b"], ["a"],
         ]
-        for (id, keys) in zip(1..., keys) { queue.add(UInt64(id), keys: keys, weight: 1) }
+        for (id, keys) in zip(1..., keys) {
+            queue.add(TransactionID(rawValue: UInt64(id)), keys: keys, weight: 1)
+        }
         let started = [queue.takeReady(), queue.takeReady()]
         #expect(started == [1, 2])
-        func followers(atMost limit: Int, except refused: UInt64? = nil) -> [UInt64] {
-            var accepted: [UInt64] = []
+        func followers(atMost limit: Int, except refused: TransactionID? = nil) -> [TransactionID] {
+            var accepted: [TransactionID] = []
             queue.forEachFollower(of: 1, atMost: limit) {
                 if $0 != refused { accepted.append($0) }
                 return $0 != refused

@@ -48,7 +48,7 @@ struct GroupCommitTests {
     private func step(until condition: (RunningTransaction) -> Bool) throws {
         func isReached() -> Bool {
             cluster.nodes[0].node.transactions.transactions.values.contains {
-                !$0.group.followers.isEmpty && condition($0)
+                !$0.attempt.group.followers.isEmpty && condition($0)
             }
         }
         cluster.isolated = [2]
@@ -138,7 +138,7 @@ struct GroupCommitTests {
     @Test("the followers of a leader whose client has disconnected run once")
     func cancelledLeader() throws {
         start((0...3).map { Self.increment("k\($0)") })
-        try step { $0.stage == .reading }
+        try step { if case .reading = $0.stage { true } else { false } }
         cluster.nodes[0].node.handle(.sessionClosed(101), at: cluster.nodes[0].now)
         #expect(finish() == Self.integers(1...3))
         #expect(cluster.value(of: "k1", at: 1) == nil)
@@ -147,7 +147,7 @@ struct GroupCommitTests {
     @Test("the followers share an unknown outcome, and do not run again")
     func unknownOutcome() throws {
         start((0...3).map { Self.increment("k\($0)") })
-        try step { $0.stage == .committing }
+        try step { if case .writing(.commitRecord, _, _) = $0.stage { true } else { false } }
         cluster.isolated = [1, 2]
         cluster.advance(.seconds(10))
         try #require(responses.count == 4)
@@ -162,13 +162,12 @@ struct GroupCommitTests {
     @Test("after a definite failure, the transactions of a group run one at a time")
     func definiteFailure() throws {
         start([Self.increment("a"), Self.increment("b"), Self.increment("c"), Self.increment("d")])
-        try step { $0.stage == .reading }
-        cluster.nodes[0].change { node in
-            let leader =
-                node.transactions.transactions.first { !$1.group.followers.isEmpty }?.key ?? 0
-            let failure = GrepvineFailure(
+        try step { if case .reading = $0.stage { true } else { false } }
+        for leader in cluster.nodes[0].node.transactions.transactions.values {
+            guard case .reading(var progress) = leader.stage else { continue }
+            progress.failure = GrepvineFailure(
                 .overloaded, cause: "the owners are full", outcome: .notApplied)
-            node.transactions.transactions[leader]?.failure = failure
+            leader.stage = .reading(progress)
         }
         #expect(finish() == Self.integers(1...4))
         #expect(grouped == 0)

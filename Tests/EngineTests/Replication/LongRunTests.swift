@@ -43,7 +43,7 @@ struct LongRunTests {
         }
     }
 
-    @Test("C11 a run that outlasts a promise keeps its locks, while other keys are served")
+    @Test("C12 a run that outlasts a promise keeps its locks, while other keys are served")
     func locksAreKept() {
         let cluster = ThreeNodeCluster()
         cluster.runsTransactions = false
@@ -61,7 +61,7 @@ struct LongRunTests {
         #expect(cluster.nodes[0].metrics.longTransactionRuns == 1)
     }
 
-    @Test("C11 an endless script is stopped, writes nothing and releases its keys")
+    @Test("C12 an endless script is stopped, writes nothing and releases its keys")
     func endless() {
         let cluster = ThreeNodeCluster { $0.timeouts.script = .milliseconds(50) }
         start("while true do end", on: cluster.nodes[0])
@@ -127,7 +127,7 @@ struct LongRunTests {
         #expect(cluster.value(of: "a", at: 0) == nil)
     }
 
-    @Test("C11 a single node locks the keys of a long run, and then is the sole owner again")
+    @Test("C12 a single node locks the keys of a long run, and then is the sole owner again")
     func singleNode() {
         let test = TestNode()
         start(Self.long, on: test)

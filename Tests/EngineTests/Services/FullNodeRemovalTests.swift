@@ -169,15 +169,12 @@ struct FullNodeRemovalTests {
 extension TransactionWrites {
     /// The writes of a transaction that creates strings of `size` bytes.
     init(creating keys: [GrepvineKey], size: Int) {
-        var run = RunningTransaction(
-            request: RequestID(session: 1, number: 0),
-            members: [TransactionGroup.Member(Transaction(.commands([])), keys: keys, of: 1)],
-            size: 0, isBlind: true, deadline: .distantFuture, isProbing: false)
+        var attempt = TransactionAttempt()
         var changes: [GrepvineKey: StoredValue?] = [:]
         for key in keys {
-            run.ballots[key] = .zero
+            attempt.add(key, under: .zero)
             changes[key] = StoredValue([UInt8](repeating: 0, count: size))
         }
-        self.init(changes, of: run, chunkSize: ChunkedWrite.defaultChunkSize)
+        self.init(changes, of: attempt, chunkSize: ChunkedWrite.defaultChunkSize)
     }
 }

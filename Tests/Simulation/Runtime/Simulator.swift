@@ -394,9 +394,10 @@ extension Simulator {
             queue.add(.compress(machine: machine.index, boot: machine.boot, job), at: now + delay)
         case .execute(let task):
             // Some runs outlast the time after which replicas would take a lock for abandoned.
-            let longest: Int64 = task.id % 32 == 0 ? 1_500_000_000 : 5_000_000
+            let longest: Int64 = task.id.rawValue % 32 == 0 ? 1_500_000_000 : 5_000_000
             let delay =
-                Int64(FastHash.fold(task.id, UInt64(truncatingIfNeeded: now)) >> 1) % longest
+                Int64(FastHash.fold(task.id.rawValue, UInt64(truncatingIfNeeded: now)) >> 1)
+                % longest
             queue.add(.execute(machine: machine.index, boot: machine.boot, task), at: now + delay)
         case .cancelExecution, .discard: break
         case .persist(let state):

@@ -3,31 +3,42 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// The chunk reads and writes of one Paxos round on a chunked collection
-/// (docs/design/data-types.md).
-struct PaxosRoundChunkState {
-    /// The result of the Paxos phase 1 read of the collection's main record, which lists its
-    /// chunks. It is saved while the chunks are being loaded.
-    var outcome: ReadCoordinator.Outcome?
-    var loaded: [[UInt8]: [UInt8]] = [:]
-    /// Names of the chunks that are being read.
-    var reading: Set<[UInt8]> = []
-    /// Number of chunk writes in flight.
-    var outstanding = 0
-    /// New chunks whose writes have not started. One starts whenever another finishes.
-    var unsent: [(chunk: Record, base: GrepvineKey)] = []
-    /// The collection's main record, which is written after its new chunks.
-    var mainRecord: Record?
-    /// Names of the chunks that the new main record no longer references.
-    var dropped: [[UInt8]] = []
-    /// Names of the new chunks that replicas may have stored.
-    var added: [[UInt8]] = []
-    /// The failure of a chunk write, if any.
-    var failure: GrepvineFailure?
-    /// Whether a quorum does not have one of the chunks that the round needs.
+/// The reads of the chunks that a Paxos round lacks (docs/design/data-types.md).
+final class RoundChunkReads {
+    /// The outcome of phase 1: the collection's main record, which lists its chunks.
+    let root: ReadCoordinator.Outcome
+    /// The names of the chunks that are being read.
+    var names: Set<[UInt8]>
+    /// Whether a quorum does not have one of the chunks.
     var isIncomplete = false
-    /// Whether a chunk was evicted, which means that the whole collection was.
-    var isEvicted = false
+
+    init(_ names: [[UInt8]], root: ReadCoordinator.Outcome) {
+        (self.names, self.root) = (Set(names), root)
+    }
+}
+
+/// The writes of a Paxos round's new chunks, which come before that of their main record.
+final class RoundChunkWrites {
+    let root: Record
+    let admission: WriteAdmission
+    /// The chunks whose writes have not started. One starts whenever another finishes.
+    var unsent: [(chunk: Record, base: GrepvineKey)]
+    /// Number of writes in flight.
+    var outstanding = 0
+    var failure: GrepvineFailure?
+
+    init(_ chunks: [(chunk: Record, base: GrepvineKey)], root: Record, _ admission: WriteAdmission)
+    {
+        (unsent, self.root, self.admission) = (chunks, root, admission)
+    }
+
+    /// Starts the next write, and returns its size in bytes; nil if none is left.
+    func sendNext(_ context: NodeContext) -> Int? {
+        guard let (chunk, base) = unsent.popLast() else { return nil }
+        outstanding += 1
+        context.write(chunk, for: .chunk(chunk.key, root.version), admission: admission, base: base)
+        return chunk.key.bytes.count + chunk.value.count
+    }
 }
 
 extension AtomicCommand {
