@@ -166,6 +166,9 @@ package struct SearchScheduler {
         }
         let scan = scans.removeValue(forKey: subscriber.scan)
         scanStates[subscriber.scan] = nil
+        costlyInvariant(
+            !subscribers.isEmpty || scans.isEmpty && scanStates.isEmpty && forkedStates.isEmpty,
+            rule: "G3", "work remains after the last search has ended")
         if let scan, latestScans[SharingKey(scan.task)] == subscriber.scan {
             latestScans[SharingKey(scan.task)] = nil
         }
@@ -232,7 +235,9 @@ extension SearchScheduler {
     private mutating func runSlice(
         on scanID: UInt64, _ clock: () -> Instant, _ isCancelled: (UInt64) -> Bool
     ) -> [SearchResultBatch] {
-        guard let scan = scans[scanID] else { return [] }
+        guard let scan = scans[scanID], scan.firstReport == nil else {
+            invariantFailure(rule: "G3", "scan \(scanID) runs without a search that waits for it")
+        }
         var search: SnapshotSearch
         do throws(PatternError) {
             // Move the search out of the dictionary to avoid a copy-on-write.
@@ -288,7 +293,7 @@ extension SearchScheduler {
     private mutating func fork(_ id: UInt64) -> [SearchResultBatch] {
         guard let subscriber = subscribers[id], let scan = scans[subscriber.scan],
             let firstReport = scan.firstReport
-        else { return [] }
+        else { invariantFailure(rule: "G3", "search \(id) leaves its scan before the first hits") }
         if !firstReport.state.isFinal {
             forkedStates[id] = scanStates[subscriber.scan]?.forked(for: subscriber.task)
         }
@@ -316,7 +321,9 @@ extension SearchScheduler {
     }
 
     private mutating func deliver(_ report: SearchResultBatch, to id: UInt64) -> SearchResultBatch {
-        guard let subscriber = subscribers[id] else { return report }
+        guard let subscriber = subscribers[id] else {
+            invariantFailure(rule: "G3", "search \(id) reports after its end")
+        }
         var report = report
         report.id = id
         report.isShared = subscriber.isShared

@@ -119,6 +119,9 @@ package struct HitMerger: Sendable {
     /// `drainedSources` must deliver first. Of several versions of a key, the highest is taken.
     package mutating func moveNext(to hits: inout HitList) -> Bool {
         guard !isWaiting, var best = order.last else { return false }
+        costlyInvariant(
+            drainedSources.isEmpty && order.allSatisfy { compare(order[order.count - 1], $0) <= 0 },
+            rule: "G1", "a source has, or may deliver, an earlier hit than the next")
         lastSources.removeAll(keepingCapacity: true)
         lastSources.append(best)
         var ties = 1

@@ -114,7 +114,8 @@ struct IncomingMessage {
             node.greps.handleGrepCancel(request, from: sender, node.context)
         case .grepBatch:
             node.greps.handleGrepBatch(
-                try decode(GrepBatchMessage.self), of: request, epoch: epoch, node.context,
+                try decode(GrepBatchMessage.self), of: SearchID(request), epoch: epoch,
+                node.context,
                 node.replica)
         case .keys:
             node.keyspaceQueries.handleKeys(
@@ -122,7 +123,8 @@ struct IncomingMessage {
                 node.context, node.replica)
         case .keysReply:
             node.keyspaceQueries.handleKeysReply(
-                try decode(KeyspaceQueryResult.self), request, from: sender, epoch: epoch,
+                try decode(KeyspaceQueryResult.self), KeyspaceStepID(request), from: sender,
+                epoch: epoch,
                 node.context, node.replica)
         case .keyringState:
             node.keyring.handleKeyringState(

@@ -164,8 +164,8 @@ extension Node {
         case .ingest(let batch):
             guard requireTopology(id) else { return }
             if ingest.begin(batch, id, deadline: deadline, context) { advanceIngest() }
-        case .grepNext(let stream): greps.next(stream, id, context, replica)
-        case .grepCancel(let stream): greps.cancel(stream, id, context)
+        case .grepNext(let stream): greps.next(GrepStreamID(stream), id, context, replica)
+        case .grepCancel(let stream): greps.cancel(GrepStreamID(stream), id, context)
         case .changes(let query): if requireTopology(id) { feeds.open(query, id, context) }
         case .changesNext(let stream): feeds.next(stream, id, context)
         case .changesCancel(let stream): feeds.cancel(stream, id, context)
@@ -633,7 +633,7 @@ extension Node {
             if let stream = feeds.recipient(of: id), stream.search?.id == id {
                 stream.receiveHits(response, context)
             } else if case .hits(let batch) = response {
-                greps.closeStream(batch.stream, context)
+                greps.closeStream(GrepStreamID(batch.stream), context)
             }
         }
     }
@@ -646,7 +646,7 @@ extension Node {
                 key, level: .one, atLeast: version, purpose: .feed(id),
                 deadline: context.now.instant + context.timeouts.retry * 2, context, replica)
         case .grep(.grepNext(let stream), let id):
-            greps.next(stream, RequestID(.feed, number: id), context, replica)
+            greps.next(GrepStreamID(stream), RequestID(.feed, number: id), context, replica)
         case .grep(.grep(let query), let id):
             greps.begin(
                 query, RequestID(.feed, number: id), deadline: FeedSearch.grepDeadline, context,
@@ -656,7 +656,9 @@ extension Node {
             let waiting = greps.streams.first {
                 $0.value.pendingRequest == RequestID(.feed, number: id)
             }
-            if let stream = stream ?? waiting?.key { greps.closeStream(stream, context) }
+            if let stream = stream.map(GrepStreamID.init) ?? waiting?.key {
+                greps.closeStream(stream, context)
+            }
         }
     }
 }

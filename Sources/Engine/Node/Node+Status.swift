@@ -145,7 +145,7 @@ extension Node {
         work.changeStreams = feeds.count
         work.journalSubscriptions = journalService.subscriptions.count
         work.searches = greps.localSearches.count
-        work.keyspaceQueries = keyspaceQueries.pending.count + keyspaceQueries.statistics.count
+        work.keyspaceQueries = keyspaceQueries.pendingCount
         return work
     }
 }

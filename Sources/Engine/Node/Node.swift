@@ -544,7 +544,7 @@ extension Node {
         case .grepStream(let id): greps.handleStreamTimer(id, context, replica)
         case .deferredSearch(let search): greps.resumeDeferredSearch(search, context, replica)
         case .localSearch(let id): greps.handleSearchTimer(id, context)
-        case .keyspaceQuery(let id): keyspaceQueries.handleTimeout(id, context, replica)
+        case .keyspaceStep(let id): keyspaceQueries.handleTimeout(id, context, replica)
         case .statusQuery(let id): statusQueries.handleTimeout(id, context)
         case .keyring(let id): keyring.handleTimeout(id, context)
         case .formation: handleFormationTimer()

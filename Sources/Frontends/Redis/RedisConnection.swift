@@ -971,7 +971,8 @@ extension RedisConnection {
             return complete(number, with: .response(end), node: node, output: &output)
         }
         if !batch.hits.isEmpty {
-            node.greps.streams[batch.stream]?.collectedBytes = max(grep.size, grep.hits.memory)
+            node.greps.streams[GrepStreamID(batch.stream)]?.collectedBytes = max(
+                grep.size, grep.hits.memory)
         }
         let next: Request =
             hasCapacity ? .grepNext(stream: batch.stream) : .grepCancel(stream: batch.stream)

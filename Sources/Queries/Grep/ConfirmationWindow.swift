@@ -23,7 +23,8 @@ struct ConfirmationWindow {
     init() {}
 
     init(_ hits: HitList, isConfirmed: [Bool]) {
-        precondition(hits.count == isConfirmed.count, "\(hits.count) hits need as many states")
+        invariant(
+            hits.count == isConfirmed.count, rule: "G5", "\(hits.count) hits need as many states")
         (self.hits, self.isConfirmed) = (hits, isConfirmed)
     }
 

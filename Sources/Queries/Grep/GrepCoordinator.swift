@@ -26,25 +26,23 @@ package struct GrepCoordinator {
         var span: OpenSpan?
     }
 
-    package var streams: [UInt64: CoordinatedGrep] = [:]
-    /// Maps the ID of each search that is open on a replica to the ID of the client's grep stream
-    /// that it belongs to.
-    var streamIDBySearch: [UInt64: UInt64] = [:]
-    package var localSearches: [UInt64: LocalSearch] = [:]
+    package var streams: [GrepStreamID: CoordinatedGrep] = [:]
+    /// The grep and the share of each search that this node has opened or deferred.
+    private var searches: [SearchID: (stream: CoordinatedGrep, index: Int)] = [:]
+    package var localSearches: [LocalSearchID: LocalSearch] = [:]
     private var hedging = GrepHedging()
     private var chunkPresence = ChunkPresenceCheck()
 
     package init() {}
 
-    /// Returns the span of the client's grep for which this node has opened a search.
-    func span(ofSearch search: UInt64) -> OpenSpan? {
-        guard let id = streamIDBySearch[search] else { return nil }
-        return streams[streams[id]?.confirming?.grep ?? id]?.span
+    /// The streams in the order in which they were opened.
+    private var orderedStreams: [CoordinatedGrep] {
+        streams.values.sorted { $0.id.number < $1.id.number }
     }
 
     /// Finds the local search for a coordinator's request. At most one exists, because duplicate
     /// open requests are ignored.
-    func localSearchID(of peer: NodeID, request: UInt64) -> UInt64? {
+    func localSearchID(of peer: NodeID, request: UInt64) -> LocalSearchID? {
         localSearches.first { $0.value.peer == peer && $0.value.request == request }?.key
     }
 }
@@ -88,12 +86,12 @@ extension GrepCoordinator {
         }
         context.metrics.grep.greps += 1
         if query.consistency == .quorum { context.metrics.grep.quorumGreps += 1 }
-        let id = context.nextID()
         let end = GrepDeadline(
             timeout: deadline ?? context.timeouts.grep, isRenewable: query.renewsTimeout,
             now: context.now.instant)
-        var stream = CoordinatedGrep(
-            query: query, start: start, session: request.session, deadline: end,
+        let stream = CoordinatedGrep(
+            id: GrepStreamID(context.nextID()), query: query, start: start,
+            session: request.session, deadline: end, staleTimeout: context.timeouts.retry * 2,
             batchDocuments: 2 * context.limits.searchBatchSize,
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
@@ -107,12 +105,18 @@ extension GrepCoordinator {
                 isLimitedByMemory: compiled.matcher.prefilter != nil
                     && replica.store.holdsValuesInPlace)
         }
-        streams[id] = stream
-        search(
-            query.partitions ?? PartitionSet(Partition.all), after: nil,
-            onAllOwners: query.options.searchesAllOwners, for: id, context, replica)
-        scheduleTimer(id, context)
-        pump(id, context, replica)
+        open(stream, on: query.partitions ?? PartitionSet(Partition.all), context, replica)
+        pump(stream, context, replica)
+    }
+
+    private mutating func open(
+        _ stream: CoordinatedGrep, on partitions: PartitionSet, _ context: NodeContext,
+        _ replica: LocalReplica
+    ) {
+        streams[stream.id] = stream
+        stream.fanOut.start(partitions, ranking(cost: stream.cost, context, replica))
+        openSearches(of: stream, after: nil, context)
+        scheduleTimer(stream, context)
     }
 
     /// Throws if this node already coordinates as many greps for the user as the user may have.
@@ -126,83 +130,80 @@ extension GrepCoordinator {
                 + " \(limit); nothing was searched")
     }
 
-    private func isStream(_ id: UInt64, of session: UInt64) -> Bool {
-        streams[id]?.session == session && streams[id]?.confirming == nil
+    private func stream(_ id: GrepStreamID, of session: UInt64) -> CoordinatedGrep? {
+        streams[id].flatMap { $0.session == session && $0.confirming == nil ? $0 : nil }
     }
 
     /// Handles a client's request for the next batch.
     package mutating func next(
-        _ id: UInt64, _ request: RequestID, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ id: GrepStreamID, _ request: RequestID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard isStream(id, of: request.session) else {
-            let text = "grep stream \(id) has ended or was not opened on this connection"
+        guard let stream = stream(id, of: request.session) else {
+            let text = "grep stream \(id.number) has ended or was not opened on this connection"
             return context.reply(.failure(GrepvineFailure(.unknownStream, text)), to: request)
         }
-        if let replaced = streams[id]?.pendingRequest {
-            context.reply(.hits(GrepBatch(stream: id, hits: [])), to: replaced)
+        if let replaced = stream.pendingRequest {
+            context.reply(.hits(GrepBatch(stream: id.number, hits: [])), to: replaced)
         }
-        streams[id]?.pendingRequest = request
-        streams[id]?.lastUse = context.now.instant
-        streams[id]?.deadline.renew(at: context.now.instant)
-        if let lastReply = streams[id]?.lastReply {
-            streams[id]?.batchLimit.record(delay: context.now.instant - lastReply)
-        }
-        pump(id, context, replica)
+        (stream.pendingRequest, stream.lastUse) = (request, context.now.instant)
+        stream.deadline.renew(at: context.now.instant)
+        stream.batchLimit.record(delay: context.now.instant - stream.lastReply)
+        pump(stream, context, replica)
     }
 
-    package mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: NodeContext) {
-        guard isStream(id, of: request.session) else {
-            return context.reply(
-                .hits(GrepBatch(stream: id, hits: [], summary: GrepSummary())), to: request)
+    package mutating func cancel(_ id: GrepStreamID, _ request: RequestID, _ context: NodeContext) {
+        var summary = GrepSummary()
+        if let stream = stream(id, of: request.session) {
+            summary = stream.finalSummary()
+            context.metrics.grep.durations.record(context.now.instant - stream.startedAt)
+            closeStream(id, context)
         }
-        let summary = streams[id]?.finalSummary()
-        if let start = streams[id]?.startedAt {
-            context.metrics.grep.durations.record(context.now.instant - start)
-        }
-        closeStream(id, context)
-        context.reply(.hits(GrepBatch(stream: id, hits: [], summary: summary)), to: request)
+        context.reply(.hits(GrepBatch(stream: id.number, hits: [], summary: summary)), to: request)
     }
 
     /// Replies to the waiting client if any hits are ready, and requests the batches that the merge
     /// needs.
     private mutating func pump(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ part: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let id = streams[id]?.confirming?.grep ?? id
-        guard let request = streams[id]?.pendingRequest else { return }
+        let stream = part.root
+        guard let request = stream.pendingRequest else { return }
         var hits = HitList()
         var counted: Int?
         // Counts and unreadable values yield no hits, although more may be buffered.
-        while hits.isEmpty, streams[id]?.isDone == false,
-            counted != streams[id]?.entriesTaken
-        {
-            counted = streams[id]?.entriesTaken
-            if streams[id]?.isAtQuorum == true { confirmHits(of: id, context, replica) }
-            hits = streams[id]?.take() ?? hits
+        while hits.isEmpty, !stream.isDone, counted != stream.entriesTaken {
+            counted = stream.entriesTaken
+            if stream.isAtQuorum { confirmHits(of: stream, context, replica) }
+            hits = stream.take()
         }
-        guard let stream = streams[id] else { return }
         if stream.isDone {
-            closeStream(id, context)
-            return context.reply(finalResponse(of: stream, id, hits, context), to: request)
+            checkCoverage(of: stream, context)
+            closeStream(stream.id, context)
+            return context.reply(finalResponse(of: stream, hits, context), to: request)
         }
         if !hits.isEmpty || stream.deadline.isRenewalDue(at: context.now.instant) {
-            streams[id]?.pendingRequest = nil
-            streams[id]?.lastReply = context.now.instant
-            context.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
+            (stream.pendingRequest, stream.lastReply) = (nil, context.now.instant)
+            context.reply(.hits(GrepBatch(stream: stream.id.number, hits: hits)), to: request)
         }
-        requestBatches(id, context)
+        requestBatches(stream.id, context)
+    }
+
+    private func checkCoverage(of stream: CoordinatedGrep, _ context: NodeContext) {
+        costlyInvariant(
+            !stream.fanOut.isFinished
+                || stream.fanOut.accountsForAllPartitions(in: context.topology),
+            rule: stream.isAtQuorum ? "G5" : "G2",
+            "a partition is neither searched on enough owners nor reported")
     }
 
     private mutating func finalResponse(
-        of stream: CoordinatedGrep, _ id: UInt64, _ hits: HitList,
-        _ context: NodeContext
+        of stream: CoordinatedGrep, _ hits: HitList, _ context: NodeContext
     ) -> Response {
         let summary = summary(of: stream, context)
         for reason in summary.reasons { context.metrics.grep.incomplete[Int(reason.rawValue)] += 1 }
         guard stream.wasRejected else {
             context.metrics.grep.durations.record(context.now.instant - stream.startedAt)
-            return .hits(GrepBatch(stream: id, hits: hits, summary: summary))
+            return .hits(GrepBatch(stream: stream.id.number, hits: hits, summary: summary))
         }
         context.metrics.overloaded += 1
         return .failure(
@@ -247,7 +248,7 @@ extension GrepCoordinator {
 
     /// Runs a stream's periodic checks: idle client, grep deadline, timed-out searches and hedging.
     package mutating func handleStreamTimer(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ id: GrepStreamID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let stream = streams[id] else { return }
         // A stream of changes closes its own grep. It would otherwise lose the missing partitions.
@@ -259,204 +260,168 @@ extension GrepCoordinator {
             return closeStream(id, context)
         }
         if stream.deadline.isRenewalDue(at: context.now.instant) {
-            pump(id, context, replica)
+            pump(stream, context, replica)
         } else if stream.deadline.current <= context.now.instant, stream.pendingRequest != nil {
-            streams[id]?.stop()
-            return pump(id, context, replica)
+            stream.stop()
+            return pump(stream, context, replica)
         }
-        failOverdueSearches(of: id, context, replica)
-        keepSearchesOpen(of: id, context)
-        if context.budget.hasWaiters { checkMemory(of: id, context) }
-        hedge(id, context, replica)
-        scheduleTimer(id, context)
+        failOverdueSearches(of: stream, context, replica)
+        guard streams[id] != nil else { return }
+        keepSearchesOpen(of: stream, context)
+        if context.budget.hasWaiters { checkMemory(of: stream, context) }
+        hedge(stream, context, replica)
+        scheduleTimer(stream, context)
     }
 
-    private mutating func scheduleTimer(_ id: UInt64, _ context: NodeContext) {
-        guard let stream = streams[id] else { return }
-        let slow = stream.nextHedgeTime(minDelay: context.timeouts.grepHedge) ?? .distantFuture
-        let times = [
-            context.now.instant + context.timeouts.retry, stream.deadline.current, slow,
-        ]
+    private func scheduleTimer(_ stream: CoordinatedGrep, _ context: NodeContext) {
+        let hedgeTimes = stream.sources.indices.filter { !stream.sources[$0].wasHedged }
+            .compactMap { stream.slowTime(of: $0, minDelay: context.timeouts.grepHedge) }
+        let retry = context.now.instant + context.timeouts.retry
+        let times = [retry, stream.deadline.current, hedgeTimes.min() ?? retry]
         guard let wakeTime = times.filter({ $0 > context.now.instant }).min() else { return }
-        context.timers.add(.grepStream(id), due: wakeTime)
+        context.timers.add(.grepStream(stream.id), due: wakeTime)
     }
 
-    package mutating func closeStream(_ id: UInt64, _ context: NodeContext) {
+    package mutating func closeStream(_ id: GrepStreamID, _ context: NodeContext) {
         guard let stream = streams.removeValue(forKey: id) else { return }
-        context.budget.release(MemoryHolder(.greps, session: stream.session, number: id))
-        cancelSearches(stream.sources.filter { !$0.isFinished }, context)
-        for source in stream.sources { streamIDBySearch[source.search] = nil }
-        if let confirmation = stream.confirmationID { closeStream(confirmation, context) }
+        stream.pendingRequest = nil
+        context.budget.release(MemoryHolder(.greps, session: stream.session, number: id.number))
+        abandon(Array(stream.sources.indices), of: stream, context)
+        if let confirmation = stream.confirmation { closeStream(confirmation.id, context) }
+        costlyInvariant(
+            !searches.values.contains { $0.stream === stream }, rule: "G3",
+            "a search outlives its grep")
     }
 
     /// Closes all streams of a disconnected client.
     package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
-        for id in streams.keys.sorted() where streams[id]?.session == session {
-            closeStream(id, context)
+        for stream in orderedStreams where stream.session == session {
+            closeStream(stream.id, context)
         }
     }
 }
 
-/// Assignment of partitions to replicas. Each partition is searched on one live, in-sync owner or
-/// on a quorum, and another owner takes over from one that fails (rules G2 and G5).
+/// The searches of a grep, one for each share of its `PartitionFanOut` (rules G2 and G5).
 extension GrepCoordinator {
-    /// Assigns the partitions to live owners and opens a search on each.
-    mutating func search(
-        _ partitions: PartitionSet, after: GrepPosition?, onAllOwners: Bool = false,
-        attempts: FailedSearchAttempts = FailedSearchAttempts(),
-        because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        let (assignments, missing) =
-            if let stream = streams[id], stream.isAtQuorum {
-                assignQuorums(partitions, of: stream, excluding: attempts.all, context, replica)
-            } else {
-                assign(
-                    partitions, toAllOwners: onAllOwners, cost: streams[id]?.cost ?? SearchCost(),
-                    excluding: attempts.all, context, replica)
-            }
-        if attempts.stale.isEmpty {
-            streams[id]?.markMissing(missing, reason)
-        } else if !missing.isEmpty {
-            deferSearch(missing, after: after, attempts: attempts, for: id, context, replica)
-        }
-        open(assignments, after: after, attempts: attempts, for: id, context)
+    func ranking(cost: SearchCost, _ context: NodeContext, _ replica: LocalReplica) -> OwnerRanking
+    {
+        var ranking = OwnerRanking(
+            context, cost: cost, isSlow: { hedging.isSlow($0, now: context.now.instant) },
+            canServe: { partition, _ in replica.state(of: partition, context).countsForQuorum })
+        ranking.hasQuorumsOfOne = context.configuration.plantedBugs.contains(.singleReplicaGreps)
+        return ranking
     }
 
-    /// Picks a live owner for each partition, preferring responsive ones. Also returns the
-    /// partitions for which no owner is left.
-    func assign(
-        _ partitions: PartitionSet, toAllOwners: Bool = false, cost: SearchCost = SearchCost(),
-        excluding: [NodeID],
-        _ context: NodeContext, _ replica: LocalReplica
-    ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
-        guard let topology = context.topology else { return ([:], partitions) }
-        let elements = partitions.elements
-        var owners = OwnerRanking(
-            topology, for: elements, excluding: excluding, cost: cost, hedging, context, replica)
-        var missing = PartitionSet()
-        for partition in elements
-        where !owners.assign(partition, count: toAllOwners ? nil : 1, isAlone: true) {
-            missing.insert(partition)
-        }
-        return (owners.assignments, missing)
-    }
-
-    /// Opens a search on each assigned owner. If `hedgeOf` is given, they are hedges of that
-    /// search.
-    mutating func open(
-        _ assignments: [NodeID: PartitionSet], after: GrepPosition?, attempts: FailedSearchAttempts,
-        hedgeOf: UInt64? = nil,
-        for id: UInt64, _ context: NodeContext
+    /// Opens a search for each new share. A deferred one holds back the other replicas' hits,
+    /// because results are in order and its partitions may contain earlier keys.
+    ///
+    /// - Parameter last: The last hit of the search that they continue.
+    mutating func openSearches(
+        of stream: CoordinatedGrep, after last: GrepPosition?, _ context: NodeContext
     ) {
-        for (owner, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
-            let search = context.nextID()
-            guard let stream = streams[id] else { return }
-            let after = stream.isAtQuorum ? stream.merger.last : after
-            let end = batchDeadline(with: owner, for: id, context)
-            let allowance = context.budget.spareGrepAllowance
-            streams[id]?.add(
+        let after = stream.isAtQuorum ? stream.merger.last : last
+        for share in stream.shares[stream.sources.count...] {
+            let id = SearchID(context.nextID())
+            let allowance = share.isDeferred ? 0 : context.budget.spareGrepAllowance
+            searches[id] = (stream, stream.sources.count)
+            stream.add(
                 CoordinatedGrep.ReplicaSearch(
-                    owner: owner, attempts: attempts, partitions: partitions, search: search,
-                    last: after, requestedAt: context.now.instant,
-                    deadline: end, hedgeOf: hedgeOf, epoch: context.epoch, allowance: allowance))
-            countMemory(of: id, context)
-            streamIDBySearch[search] = id
+                    id: id, last: after, requestedAt: context.now.instant,
+                    deadline: batchDeadline(with: share.owner, for: stream, context),
+                    allowance: allowance))
+            guard !share.isDeferred else {
+                context.schedule(.deferredSearch(id), after: context.timeouts.retry)
+                continue
+            }
+            invariant(
+                !share.attempts.allowsStale
+                    || share.partitions.elements.allSatisfy(stream.fanOut.uncovered.contains),
+                rule: "G4", "stale data is searched without being reported")
+            countMemory(of: stream, context)
             hedging.budget.recordRequest()
             var message = GrepOpenMessage(
-                partitions: partitions, after: after, position: stream.start,
-                query: stream.query(about: partitions))
-            (message.allowsStale, message.allowance) = (attempts.allowsStale, allowance)
-            message.unconfirmed = stream.confirming?.hits.filter { hit in
-                partitions.contains(Partition(of: hit.key))
+                partitions: share.partitions, after: after, position: stream.start,
+                query: stream.query(about: share.partitions))
+            (message.allowsStale, message.allowance) = (share.attempts.allowsStale, allowance)
+            message.unconfirmed = stream.confirming?.filter { hit in
+                share.partitions.contains(Partition(of: hit.key))
                     && after?.precedes(hit.position(in: stream.query.order)) != false
             }
-            send(message, as: search, to: owner, until: stream.deadline.latest, context)
+            let outer = context.enter(stream.root.span)
+            defer { context.enter(outer) }
+            if !context.send(message, id.number, to: share.owner, deadline: stream.deadline.latest)
+            {
+                context.emit(.searchSendFailed(id))
+            }
         }
     }
 
     /// The deadline for an owner's next batch. The local search may take until the grep's deadline,
     /// because this node can be busy but not dead; hedging covers a slow local search.
     private func batchDeadline(
-        with owner: NodeID, for id: UInt64, _ context: NodeContext
+        with owner: NodeID, for stream: CoordinatedGrep, _ context: NodeContext
     ) -> Instant {
         let end = context.now.instant + context.timeouts.operation
-        return owner == context.id ? max(end, streams[id]?.deadline.latest ?? end) : end
-    }
-
-    private mutating func send(
-        _ message: GrepOpenMessage, as search: UInt64, to owner: NodeID, until deadline: Instant,
-        _ context: NodeContext
-    ) {
-        let outer = context.enter(span(ofSearch: search))
-        defer { context.enter(outer) }
-        if !context.send(message, search, to: owner, deadline: deadline) {
-            context.emit(.searchSendFailed(search))
-        }
+        return owner == context.id ? max(end, stream.deadline.latest) : end
     }
 
     /// Handles a batch from a replica, ignoring duplicates and batches of ended searches.
     ///
     /// - Parameter epoch: The replica's epoch when it sent the batch.
     package mutating func handleGrepBatch(
-        _ batch: GrepBatchMessage, of search: UInt64, epoch: UInt64, _ context: NodeContext,
+        _ batch: GrepBatchMessage, of id: SearchID, epoch: UInt64, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard let id = streamIDBySearch[search],
-            let index = streams[id]?.source(of: search),
-            let source = streams[id]?.sources[index], source.isWaiting
+        guard let (stream, index) = searches[id] else { return }
+        let (share, source) = (stream.shares[index], stream.sources[index])
+        guard share.state == .asked, source.isWaiting,
+            batch.state.isRejection || batch.number == source.batchesReceived
         else { return }
-        guard batch.state.isRejection || batch.number == source.batchesReceived else { return }
-        hedging.recordReply(source.owner)
+        hedging.recordReply(share.owner)
         if batch.state.isFinal {
-            context.spans.call(CallID(.grep, search), to: source.owner)?.end(batch.state.errorType)
+            context.spans.call(CallID(.grep, id.number), to: share.owner)?.end(
+                batch.state.errorType)
         }
         if let reason = batch.state.isRejection ? batch.state.reason : nil {
-            return fail(search: search, because: reason, context, replica)
+            return fail(search: id, because: reason, context, replica)
         }
-        streams[id]?.receive(batch, from: index, now: context.now.instant)
-        streams[streams[id]?.confirming?.grep ?? id]?.deadline.recordProgress()
-        resolveHedge(id, index, batch, context, replica)
-        if source.hedgeOf == nil {
-            reassign(batch.skipped.unavailable, of: source, at: epoch, for: id, context, replica)
-            reassignStale(batch.skipped, of: source, for: id, context, replica)
+        if share.hedgeOf == nil, !batch.skipped.isEmpty {
+            let (skipped, ranking) = (batch.skipped, ranking(cost: stream.cost, context, replica))
+            if epoch < context.epoch { context.sendTopology(to: share.owner) }
+            stream.recordKeys(missing: skipped.missingKeys, at: share.owner) {
+                context.topology?.establishedOwners(of: Partition(of: $0)) ?? []
+            }
+            stream.fanOut.decline(
+                skipped.unavailable, of: index, asStale: false, epoch: epoch, ranking)
+            stream.fanOut.decline(
+                skipped.stale, of: index, asStale: true, epoch: context.epoch, ranking)
         }
-        pump(id, context, replica)
-    }
-
-    /// Reassigns the partitions that a replica skipped as stale to other owners.
-    private mutating func reassignStale(
-        _ skipped: SkippedPartitions, of source: CoordinatedGrep.ReplicaSearch, for id: UInt64,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard !skipped.stale.isEmpty else { return }
-        let topology = context.topology
-        streams[id]?.recordKeys(missing: skipped.missingKeys, at: source.owner) {
-            topology?.establishedOwners(of: Partition(of: $0)) ?? []
-        }
-        search(
-            skipped.stale, after: source.last, attempts: source.attempts.stale(source.owner),
-            for: id,
-            context, replica)
+        stream.receive(batch, from: index, now: context.now.instant)
+        stream.root.deadline.recordProgress()
+        resolveHedge(stream, index, batch, context, replica)
+        openSearches(of: stream, after: source.last, context)
+        pump(stream, context, replica)
     }
 
     /// Fails the searches whose batch is overdue. An owner that still sends other frames is only
     /// slow, so unless others can take over, the grep waits until the owner closes the search.
     private mutating func failOverdueSearches(
-        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        of stream: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
     ) {
         let grace = context.gossip.gracePeriod
-        for source in streams[id]?.sources ?? []
-        where source.isWaiting && source.deadline <= context.linkTime(of: source.owner) - grace {
-            guard let stream = streams[id] else { return }
+        for index in stream.sources.indices where stream.shares[index].state == .asked {
+            let (owner, source) = (stream.shares[index].owner, stream.sources[index])
+            guard source.isWaiting, source.deadline <= context.linkTime(of: owner) - grace else {
+                continue
+            }
             let isSlow =
-                context.timeSinceLastFrame(from: source.owner) < context.timeouts.operation + grace
+                context.timeSinceLastFrame(from: owner) < context.timeouts.operation + grace
                 && context.now.instant < source.requestedAt + context.timeouts.idleStream
-            let excluded = source.attempts.all + [source.owner] + doubtfulMembers(context)
-            let others = replacements(
-                for: source, of: stream, excluding: excluded, context, replica)
+            let others = stream.fanOut.replacements(
+                for: index, excluding: doubtfulMembers(context),
+                ranking(cost: stream.cost, context, replica))
             if isSlow, others == nil { continue }
-            fail(search: source.search, context, replica)
+            fail(search: source.id, context, replica)
         }
     }
 
@@ -469,146 +434,99 @@ extension GrepCoordinator {
         }
     }
 
-    /// Assigns the partitions of a search to other owners. Returns nil unless that covers all.
-    private func replacements(
-        for source: CoordinatedGrep.ReplicaSearch, of stream: CoordinatedGrep, excluding: [NodeID],
-        _ context: NodeContext, _ replica: LocalReplica
-    ) -> [NodeID: PartitionSet]? {
-        let (assignments, missing) =
-            stream.isAtQuorum
-            ? assignQuorums(
-                source.partitions, of: stream, excluding: excluding, replacing: source.search,
-                context, replica)
-            : assign(source.partitions, excluding: excluding, context, replica)
-        return missing.isEmpty ? assignments : nil
-    }
-
     /// Keeps replicas from closing their searches as idle while the grep waits for memory or for a
     /// slower replica. A request for a batch that has been sent has no other effect.
-    mutating func keepSearchesOpen(of id: UInt64, _ context: NodeContext) {
+    func keepSearchesOpen(of stream: CoordinatedGrep, _ context: NodeContext) {
         // A follower that has stopped reading must not hold the replicas' snapshots.
-        guard streams[streams[id]?.confirming?.grep ?? id]?.pendingRequest != nil else { return }
+        guard stream.root.pendingRequest != nil else { return }
         let now = context.now.instant
-        for (index, source) in (streams[id]?.sources ?? []).enumerated()
-        where !source.isWaiting && !source.isFinished
+        for (index, source) in stream.sources.enumerated()
+        where !source.isWaiting && stream.shares[index].isOpen
             && source.requestedAt + context.timeouts.idleStream / 4 <= now
         {
-            streams[id]?.sources[index].requestedAt = now
-            _ = context.send(GrepNextMessage(batch: 0), source.search, to: source.owner)
+            stream.sources[index].requestedAt = now
+            _ = context.send(
+                GrepNextMessage(batch: 0), source.id.number, to: stream.shares[index].owner)
         }
     }
 
     /// Handles a failed search by resuming it on other owners after the last key that it delivered
     /// (rule G2).
     package mutating func fail(
-        search: UInt64, because reason: GrepSummary.IncompleteReason = .unreachable,
+        search id: SearchID, because reason: GrepSummary.IncompleteReason = .unreachable,
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let id = streamIDBySearch.removeValue(forKey: search),
-            let index = streams[id]?.source(of: search),
-            let source = streams[id]?.sources[index], !source.isFinished
-        else { return }
-        context.spans.call(CallID(.grep, search), to: source.owner)?.end(.unavailable)
-        if let slow = source.hedgeOf {
-            cancelSearches(streams[id]?.dropHedges(of: slow) ?? [], context)
+        guard let (stream, index) = searches[id], stream.shares[index].state == .asked else {
             return
         }
-        context.metrics.grep.replans += 1
-        streams[id]?.abandon(index)
-        if streams[id]?.promoteHedges(of: search) != true || streams[id]?.isAtQuorum == true {
-            self.search(
-                source.partitions, after: source.last,
-                attempts: source.attempts.failed([source.owner]),
-                because: reason, for: id, context, replica)
+        let share = stream.shares[index]
+        context.spans.call(CallID(.grep, id.number), to: share.owner)?.end(.unavailable)
+        if let slow = share.hedgeOf {
+            return abandon(stream.fanOut.hedges(of: slow), of: stream, context)
         }
-        pump(id, context, replica)
+        context.metrics.grep.replans += 1
+        searches[id] = nil
+        stream.close(index, keepsHits: !stream.isAtQuorum)
+        stream.fanOut.fail(index, because: reason, ranking(cost: stream.cost, context, replica))
+        openSearches(of: stream, after: stream.sources[index].last, context)
+        pump(stream, context, replica)
     }
 
     package mutating func linkDown(
         _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        for id in streams.keys.sorted() {
-            for source in streams[id]?.sources ?? [] where source.owner == owner {
-                fail(search: source.search, context, replica)
-            }
-        }
-        for (id, search) in localSearches.sorted(by: { $0.key < $1.key }) where search.peer == owner
-        {
-            closeSearch(id, context)
-        }
-    }
-
-    private mutating func requestNextBatch(_ id: UInt64, _ index: Int, _ context: NodeContext) {
-        guard let source = streams[id]?.sources[index], !source.isWaiting, !source.isFinished
-        else { return }
-        let end = batchDeadline(with: source.owner, for: id, context)
-        streams[id]?.wait(for: index, since: context.now.instant, until: end)
-        let allowance = max(source.allowance, context.budget.spareGrepAllowance)
-        streams[id]?.sources[index].allowance = allowance
-        countMemory(of: id, context)
-        let message = GrepNextMessage(batch: source.batchesReceived, allowance: allowance)
-        if !context.send(message, source.search, to: source.owner) {
-            context.emit(.searchSendFailed(source.search))
-        }
-    }
-
-    /// Cancels the searches on their replicas.
-    mutating func cancelSearches(
-        _ sources: [CoordinatedGrep.ReplicaSearch], _ context: NodeContext
-    ) {
-        for source in sources {
-            streamIDBySearch[source.search] = nil
-            context.spans.call(CallID(.grep, source.search), to: source.owner)?.end()
-            _ = context.send(GrepCancelMessage(), source.search, to: source.owner)
-        }
-    }
-}
-
-/// Searches of partitions whose owners change during a grep (rules G2 and M1).
-extension GrepCoordinator {
-    /// Reassigns the partitions that a replica reported as unavailable. The replica is ruled out
-    /// only if no change of the topology can explain its answer.
-    ///
-    /// - Parameter epoch: The replica's epoch when it replied.
-    private mutating func reassign(
-        _ partitions: PartitionSet, of source: CoordinatedGrep.ReplicaSearch, at epoch: UInt64,
-        for id: UInt64, _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard !partitions.isEmpty, let topology = context.topology else { return }
-        let onAllOwners = streams[id]?.query.options.searchesAllOwners ?? false
-        let moved = PartitionSet(
-            partitions.elements.filter { topology.changedAt($0) > source.epoch })
-        search(moved, after: source.last, onAllOwners: onAllOwners, for: id, context, replica)
-        var remaining = partitions
-        remaining.subtract(moved)
-        guard !remaining.isEmpty else { return }
-        var attempts = source.attempts
-        attempts.epochMismatches += 1
-        guard epoch < source.epoch || epoch > context.epoch,
-            attempts.epochMismatches <= FailedSearchAttempts.maxEpochMismatches
-        else {
-            return search(
-                remaining, after: source.last, attempts: source.attempts.failed([source.owner]),
-                for: id, context, replica)
-        }
-        guard epoch < source.epoch else {
-            return addDeferredSearch(
-                remaining, after: source.last, attempts: attempts, untilEpoch: epoch,
-                onAllOwners: onAllOwners, for: id, context)
-        }
-        context.sendTopology(to: source.owner)
-        open(
-            [source.owner: remaining], after: source.last, attempts: attempts, for: id, context)
+        for id in searchIDs(where: { $0.owner == owner }) { fail(search: id, context, replica) }
+        let orphans = localSearches.filter { $0.value.peer == owner }.keys
+        for id in orphans.sorted(by: { $0.number < $1.number }) { closeSearch(id, context) }
     }
 
     /// Resumes the searches that have waited for the topology that the node has just adopted.
     package mutating func reroute(_ context: NodeContext, _ replica: LocalReplica) {
-        for id in streams.keys.sorted() {
-            for source in streams[id]?.sources ?? []
-            where source.isDeferred && !source.isFinished && source.epoch <= context.epoch {
-                resumeDeferredSearch(source.search, context, replica)
-            }
+        for id in searchIDs(where: { $0.canResume(in: context.epoch) }) {
+            resumeDeferredSearch(id, context, replica)
         }
+    }
+
+    private func searchIDs(where isAffected: (PartitionFanOut.Share) -> Bool) -> [SearchID] {
+        searches.filter { isAffected($1.stream.shares[$1.index]) }.keys.sorted {
+            $0.number < $1.number
+        }
+    }
+
+    private func requestNextBatch(_ stream: CoordinatedGrep, _ index: Int, _ context: NodeContext) {
+        let owner = stream.shares[index].owner
+        var source = stream.sources[index]
+        (source.isWaiting, source.requestedAt) = (true, context.now.instant)
+        source.deadline = batchDeadline(with: owner, for: stream, context)
+        source.allowance = max(source.allowance, context.budget.spareGrepAllowance)
+        stream.sources[index] = source
+        countMemory(of: stream, context)
+        let message = GrepNextMessage(batch: source.batchesReceived, allowance: source.allowance)
+        if !context.send(message, source.id.number, to: owner) {
+            context.emit(.searchSendFailed(source.id))
+        }
+    }
+
+    /// Gives up searches and their buffered hits without replacing them.
+    private mutating func abandon(
+        _ indexes: [Int], of stream: CoordinatedGrep, _ context: NodeContext
+    ) {
+        for index in indexes {
+            cancelSearch(index, of: stream, context)
+            stream.fanOut.abandon(index)
+        }
+    }
+
+    /// Stops a search on its replica (rule G3), and discards its buffered hits.
+    private mutating func cancelSearch(
+        _ index: Int, of stream: CoordinatedGrep, _ context: NodeContext
+    ) {
+        let (id, share) = (stream.sources[index].id, stream.shares[index])
+        searches[id] = nil
+        stream.close(index)
+        guard share.state == .asked else { return }
+        context.spans.call(CallID(.grep, id.number), to: share.owner)?.end()
+        _ = context.send(GrepCancelMessage(), id.number, to: share.owner)
     }
 }
 
@@ -617,122 +535,81 @@ extension GrepCoordinator {
 extension GrepCoordinator {
     /// Starts hedged searches on other replicas for each slow search, within the hedging budget.
     private mutating func hedge(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ stream: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let minDelay = context.timeouts.grepHedge
-        guard let stream = streams[id] else { return }
-        let slow = stream.sources.filter {
-            stream.isSlow($0, minDelay: minDelay, now: context.now.instant)
+        let (minDelay, now) = (context.timeouts.grepHedge, context.now.instant)
+        let slow = stream.sources.indices.filter {
+            stream.slowTime(of: $0, minDelay: minDelay) ?? .distantFuture <= now
         }
-        for source in stream.slowSources(minDelay: minDelay, now: context.now.instant) {
-            guard streams[id]?.mayHedge(source) == true else { continue }
-            let attempts = source.attempts.failed(slow.map(\.owner))
-            let assignments = replacements(
-                for: source, of: stream, excluding: attempts.all, context, replica)
-            guard let assignments, !assignments.isEmpty else { continue }
+        for index in slow where stream.mayHedge(index) {
+            let hedges = stream.fanOut.replacements(
+                for: index, excluding: slow.map { stream.shares[$0].owner },
+                ranking(cost: stream.cost, context, replica))
+            guard let hedges, !hedges.isEmpty else { continue }
             guard hedging.budget.tryAcquire() else { continue }
             context.metrics.grep.hedges += 1
-            hedging.markSlow(source.owner, now: context.now.instant)
-            streams[id]?.markHedged(source.search)
-            open(
-                assignments, after: source.last, attempts: attempts, hedgeOf: source.search,
-                for: id, context)
+            hedging.markSlow(stream.shares[index].owner, now: now)
+            stream.sources[index].wasHedged = true
+            stream.fanOut.hedge(with: hedges)
+            openSearches(of: stream, after: stream.sources[index].last, context)
         }
     }
 
-    /// Cancels the losing searches if this batch decides a hedge race.
+    /// Cancels the losers if this batch decides the race between a slow search and its hedges.
     private mutating func resolveHedge(
-        _ id: UInt64, _ index: Int, _ batch: GrepBatchMessage, _ context: NodeContext,
+        _ stream: CoordinatedGrep, _ index: Int, _ batch: GrepBatchMessage, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        guard let (lost, won) = streams[id]?.resolveHedge(index, batch) else { return }
-        if won { context.metrics.grep.hedgesWon += 1 }
-        cancelSearches(lost, context)
-        guard won, streams[id]?.isAtQuorum == true, let slow = lost.first else { return }
-        // A hedge may run on an owner that has meanwhile taken another place in the quorum.
-        search(slow.partitions, after: nil, attempts: slow.attempts, for: id, context, replica)
+        let hasResult = !batch.hits.isEmpty || batch.state.isFinal
+        let slow = stream.shares[index].hedgeOf ?? index
+        let hedges = stream.fanOut.hedges(of: slow)
+        let isComplete =
+            !batch.isBudgetExhausted && (batch.state == .inProgress || batch.state == .complete)
+        // Partitions that the slow search skips are reassigned, so hedges would search them twice.
+        if !batch.skipped.isEmpty || (index == slow ? hasResult : !isComplete) {
+            return abandon(hedges, of: stream, context)
+        }
+        guard index != slow else { return }
+        if hasResult { stream.sources[index].hasResult = true }
+        guard hedges.allSatisfy({ stream.sources[$0].hasResult }) else { return }
+        context.metrics.grep.hedgesWon += 1
+        cancelSearch(slow, of: stream, context)
+        stream.fanOut.replace(slow, ranking(cost: stream.cost, context, replica))
     }
 }
 
-/// Waiting for replicas that have missed writes or lack a version that the client has already seen
-/// (rule G4).
+/// Waiting for a topology, or for replicas that have missed writes or lack a version that the
+/// client has already seen (rule G4).
 extension GrepCoordinator {
-    /// Schedules a retry for partitions whose live owners are all stale, since the missing writes
-    /// are usually in flight.
-    private mutating func deferSearch(
-        _ partitions: PartitionSet, after: GrepPosition?, attempts: FailedSearchAttempts,
-        for id: UInt64,
-        _ context: NodeContext, _ replica: LocalReplica
-    ) {
-        guard !attempts.allowsStale else { return }
-        let delay = context.timeouts.retry
-        let since = attempts.staleSince ?? context.now.instant
-        guard context.now.instant < since + delay * 2 else {
-            streams[id]?.markMissing(partitions, .stale)
-            // Stop waiting: search the stale data, and report the result as incomplete.
-            var finalAttempt = FailedSearchAttempts(failed: attempts.failed)
-            finalAttempt.allowsStale = true
-            return search(
-                partitions, after: after, attempts: finalAttempt, for: id, context, replica)
-        }
-        let retry = FailedSearchAttempts(failed: attempts.failed, staleSince: since)
-        addDeferredSearch(partitions, after: after, attempts: retry, for: id, context)
-    }
-
-    /// Adds a placeholder that is assigned after the retry interval, or once the node has adopted
-    /// `epoch`. It holds back the other replicas' hits, because results are in key order and these
-    /// partitions may contain earlier keys.
-    private mutating func addDeferredSearch(
-        _ partitions: PartitionSet, after: GrepPosition?, attempts: FailedSearchAttempts,
-        untilEpoch epoch: UInt64 = .max, onAllOwners: Bool = false, for id: UInt64,
-        _ context: NodeContext
-    ) {
-        let search = context.nextID()
-        streams[id]?.add(
-            CoordinatedGrep.ReplicaSearch(
-                owner: .none, attempts: attempts, partitions: partitions, search: search,
-                last: after,
-                requestedAt: context.now.instant, deadline: .distantFuture, epoch: epoch,
-                resumesOnAllOwners: onAllOwners))
-        streamIDBySearch[search] = id
-        context.schedule(.deferredSearch(search), after: context.timeouts.retry)
-    }
-
     package mutating func resumeDeferredSearch(
-        _ search: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ id: SearchID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        guard let id = streamIDBySearch.removeValue(forKey: search),
-            let index = streams[id]?.source(of: search),
-            let source = streams[id]?.sources[index]
-        else { return }
-        streams[id]?.end(index)
-        if let stream = streams[id], prefersQuorum(for: source, of: stream, context) {
-            cancelSearches(stream.sources.filter { !$0.isFinished }, context)
-            for source in stream.sources { streamIDBySearch[source.search] = nil }
-            streams[id]?.raiseToQuorum(hashSeed: replica.store.configuration.seed)
+        guard let (stream, index) = searches[id] else { return }
+        let ranking = ranking(cost: stream.cost, context, replica)
+        if prefersQuorum(for: stream.shares[index], of: stream, context) {
+            abandon(Array(stream.sources.indices), of: stream, context)
+            stream.raiseToQuorum(ranking, hashSeed: replica.store.configuration.seed)
             context.metrics.grep.quorumGreps += 1
-            let partitions = stream.query.partitions ?? PartitionSet(Partition.all)
-            self.search(partitions, after: nil, for: id, context, replica)
         } else {
-            self.search(
-                source.partitions, after: source.last, onAllOwners: source.resumesOnAllOwners,
-                attempts: source.attempts, for: id, context, replica)
+            cancelSearch(index, of: stream, context)
+            stream.fanOut.resume(index, ranking)
         }
-        pump(id, context, replica)
+        openSearches(of: stream, after: stream.sources[index].last, context)
+        pump(stream, context, replica)
     }
 
     /// Whether a grep at ONE should continue at QUORUM instead of retrying a deferred search. Nodes
     /// that keep stalling may never know that they have caught up, but a quorum of them has every
     /// acknowledged write (rule G5). It scans more, so a grep with a byte limit stays at ONE.
     private func prefersQuorum(
-        for deferred: CoordinatedGrep.ReplicaSearch, of stream: CoordinatedGrep,
+        for deferred: PartitionFanOut.Share, of stream: CoordinatedGrep,
         _ context: NodeContext
     ) -> Bool {
         // A quorum is no more likely than one owner to have a version that the client requires.
         var behind = deferred.partitions
         for seen in stream.query.atLeast { behind.remove(Partition(of: seen.key)) }
         guard deferred.attempts.staleSince != nil, !behind.isEmpty, !stream.isAtQuorum,
-            !stream.query.options.searchesAllOwners, stream.missing.isEmpty,
+            !stream.query.options.searchesAllOwners, stream.fanOut.uncovered.isEmpty,
             maxBytes(for: stream.query, context) == nil, let topology = context.topology
         else { return false }
         // Without a quorum of every partition, stale hits are better than none.
@@ -753,48 +630,17 @@ extension GrepCoordinator {
     /// The number of greps that this node coordinates for clients.
     package var clientStreamCount: Int { streams.values.count { $0.confirming == nil } }
 
-    private static func quorum(
-        of partition: Partition, _ topology: Topology, _ bugs: PlantedBugs
-    ) -> Int {
-        bugs.contains(.singleReplicaGreps) ? 1 : topology.repliesNeeded(at: .quorum, for: partition)
-    }
-
-    /// Picks the live owners that each partition needs to complete its quorum. Also returns the
-    /// partitions for which too few are left.
-    ///
-    /// - Parameter replaced: A slow search that the new ones may replace.
-    private func assignQuorums(
-        _ partitions: PartitionSet, of stream: CoordinatedGrep, excluding: [NodeID],
-        replacing replaced: UInt64? = nil, _ context: NodeContext,
-        _ replica: LocalReplica
-    ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
-        guard let topology = context.topology else { return ([:], partitions) }
-        let elements = partitions.elements
-        var owners = OwnerRanking(
-            topology, for: elements, excluding: excluding, cost: stream.cost, hedging, context,
-            replica)
-        var missing = PartitionSet()
-        for partition in elements {
-            let voters = stream.voters(of: partition, in: topology, ignoring: replaced)
-            let quorum = Self.quorum(of: partition, topology, context.configuration.plantedBugs)
-            let count = max(0, quorum - voters.count)
-            if !owners.assign(partition, count: count, isAlone: false, except: voters) {
-                missing.insert(partition)
-            }
-        }
-        return (owners.assignments, missing)
-    }
-
     /// Confirms merged hits until the first one may be returned, or a replica has to reply.
     private mutating func confirmHits(
-        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        of stream: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        while streams[id]?.window.isReady == false {
-            if let confirmation = streams[id]?.confirmationID {
-                guard collect(confirmation, for: id, context) else { return }
+        while !stream.window.isReady {
+            if let confirmation = stream.confirmation {
+                guard collect(confirmation, for: stream, context) else { return }
             } else {
-                guard streams[id]?.window.isEmpty == true, fillWindow(of: id, context, replica)
-                else { return }
+                guard stream.window.isEmpty, fillWindow(of: stream, context, replica) else {
+                    return
+                }
             }
         }
     }
@@ -802,43 +648,35 @@ extension GrepCoordinator {
     /// Fills the window, and starts its confirmation if it needs one. Returns whether there were
     /// any hits.
     private mutating func fillWindow(
-        of id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        of stream: CoordinatedGrep, _ context: NodeContext, _ replica: LocalReplica
     ) -> Bool {
         guard let topology = context.topology else { return false }
-        let bugs = context.configuration.plantedBugs
-        streams[id]?.fillWindow(in: topology) {
-            bugs.contains(.unconfirmedHits) ? 0 : Self.quorum(of: $0, topology, bugs)
-        }
-        guard let window = streams[id]?.window, !window.isEmpty else { return false }
-        let hits = window.unconfirmed
-        guard !hits.isEmpty, streams[id]?.isStopping == false else { return true }
-        let confirmationID = context.nextID()
-        let confirmation = streams[id]?.confirmation(of: hits, for: id, now: context.now.instant)
-        streams[confirmationID] = confirmation
-        streams[id]?.confirmationID = confirmationID
+        let ranking = ranking(cost: stream.cost, context, replica)
+        let skipsConfirmation = context.configuration.plantedBugs.contains(.unconfirmedHits)
+        stream.fillWindow(in: topology) { skipsConfirmation ? 0 : ranking.quorum(of: $0) }
+        guard !stream.window.isEmpty else { return false }
+        let hits = stream.window.unconfirmed
+        guard !hits.isEmpty, !stream.isStopping else { return true }
         context.metrics.grep.confirmations += 1
         context.metrics.grep.unconfirmedHits += UInt64(hits.count)
-        let partitions = PartitionSet(hits.map { Partition(of: $0.key) })
-        search(partitions, after: nil, for: confirmationID, context, replica)
-        scheduleTimer(confirmationID, context)
+        let id = GrepStreamID(context.nextID())
+        let confirmation = stream.confirm(hits, as: id, now: context.now.instant)
+        open(confirmation, on: PartitionSet(hits.map { Partition(of: $0.key) }), context, replica)
         return true
     }
 
     /// Applies the results that a confirmation has ready. Returns false if it has to wait.
     private mutating func collect(
-        _ confirmationID: UInt64, for id: UInt64, _ context: NodeContext
+        _ confirmation: CoordinatedGrep, for stream: CoordinatedGrep, _ context: NodeContext
     ) -> Bool {
-        guard let results = streams[confirmationID]?.take(),
-            let confirmation = streams[confirmationID]
-        else { return false }
-        streams[id]?.apply(results, of: confirmation)
+        let results = confirmation.take()
+        stream.apply(results, of: confirmation)
         context.metrics.grep.supersededHits += UInt64(results.count)
-        if confirmation.isDone {
-            streams[id]?.confirmationID = nil
-            closeStream(confirmationID, context)
-            return true
-        }
-        return !results.isEmpty
+        guard confirmation.isDone else { return !results.isEmpty }
+        checkCoverage(of: confirmation, context)
+        stream.confirmation = nil
+        closeStream(confirmation.id, context)
+        return true
     }
 }
 
@@ -929,10 +767,11 @@ extension GrepCoordinator {
         // otherwise identical searches share a scan.
         var query = message.query
         query.atLeast = []
-        let id = context.nextID()
+        let id = LocalSearchID(context.nextID())
+        let ownGrep = peer == context.id ? searches[SearchID(request)]?.stream : nil
         let span =
             peer == context.id
-            ? span(ofSearch: request)?.child(PeerMessageKind.searchSpanName)
+            ? ownGrep?.root.span?.child(PeerMessageKind.searchSpanName)
             : context.keepServerSpan()
         span?.set("grepvine.partitions", partitions.count)
         localSearches[id] = GrepCoordinator.LocalSearch(
@@ -941,16 +780,14 @@ extension GrepCoordinator {
         context.timers.add(.localSearch(id), due: context.now.instant + context.timeouts.idleStream)
         context.metrics.grep.searches += 1
         var task = SearchTask(
-            id: id, query: query, partitions: partitions, after: message.after,
+            id: id.number, query: query, partitions: partitions, after: message.after,
             position: message.position, time: context.now.wall, snapshot: replica.store.snapshot(),
             timeout: budget, maxBytes: maxBytes(for: query, context),
             maxBatchDocuments: context.limits.searchBatchSize)
         task.hasCollections = replica.store.collections.count > 0
         task.storedPartitions = replica.store.occupiedPartitionCount
         task.newerVersions = newer
-        if peer == context.id, let stream = streamIDBySearch[request] {
-            task.compiled = streams[stream]?.compiled.take()
-        }
+        task.compiled = ownGrep?.compiled.take()
         (task.allowance, task.hashSeed) = (message.allowance, replica.store.configuration.seed)
         context.perform(.search(task))
     }
@@ -1015,7 +852,7 @@ extension GrepCoordinator {
             localSearches[id]?.batchesSent == message.batch
         else { return }
         localSearches[id]?.isBatchRequested = true
-        let next = NodeEffect.searchNext(id, allowance: message.allowance)
+        let next = NodeEffect.searchNext(id.number, allowance: message.allowance)
         if let report = localSearches[id]?.prefetched.take() {
             if !report.state.isFinal { context.perform(next) }
             deliver(report, context)
@@ -1031,10 +868,10 @@ extension GrepCoordinator {
         closeSearch(id, context)
     }
 
-    mutating func closeSearch(_ id: UInt64, _ context: NodeContext) {
+    mutating func closeSearch(_ id: LocalSearchID, _ context: NodeContext) {
         guard let search = localSearches.removeValue(forKey: id) else { return }
         search.span?.end()
-        context.perform(.searchCancel(id))
+        context.perform(.searchCancel(id.number))
     }
 
     /// Sends a batch from the search thread to the coordinator, or buffers it until the coordinator
@@ -1044,21 +881,25 @@ extension GrepCoordinator {
     ) {
         recordMetrics(report, context)
         if let corrupt = report.corruptSegment { replica.salvage(corrupt, context) }
-        guard !report.isCancelled, let search = localSearches[report.id] else { return }
+        let id = LocalSearchID(report.id)
+        guard !report.isCancelled, let search = localSearches[id] else { return }
         guard search.isBatchRequested else {
-            localSearches[report.id]?.prefetched = report
+            localSearches[id]?.prefetched = report
             return
         }
         deliver(report, context)
     }
 
     private mutating func deliver(_ report: SearchResultBatch, _ context: NodeContext) {
-        guard let search = localSearches[report.id] else { return }
-        localSearches[report.id]?.isBatchRequested = false
-        localSearches[report.id]?.batchesSent += 1
-        localSearches[report.id]?.skipped = SkippedPartitions()
+        let id = LocalSearchID(report.id)
+        guard let search = localSearches[id], search.isBatchRequested else {
+            invariantFailure(rule: "G3", "search \(report.id) sends a batch that was not requested")
+        }
+        localSearches[id]?.isBatchRequested = false
+        localSearches[id]?.batchesSent += 1
+        localSearches[id]?.skipped = SkippedPartitions()
         if report.state.isFinal {
-            localSearches[report.id] = nil
+            localSearches[id] = nil
             search.span?.set("grepvine.scanned_bytes", Int(clamping: report.work.scannedBytes))
             search.span?.end(report.state.errorType)
         }
@@ -1091,7 +932,7 @@ extension GrepCoordinator {
     }
 
     /// Closes a search whose coordinator has requested no batch within the idle timeout.
-    package mutating func handleSearchTimer(_ id: UInt64, _ context: NodeContext) {
+    package mutating func handleSearchTimer(_ id: LocalSearchID, _ context: NodeContext) {
         guard let search = localSearches[id] else { return }
         let end = search.lastUse + context.timeouts.idleStream
         if end <= context.linkTime(of: search.peer) {
@@ -1123,46 +964,43 @@ extension SearchState {
 /// Replicas reserve nothing, so greps on different nodes never wait for each other.
 extension GrepCoordinator {
     /// Requests the batches that a grep and its confirmation need, once there is memory for them.
-    package mutating func requestBatches(_ id: UInt64, _ context: NodeContext) {
-        guard let holder = memoryHolder(of: id), !context.budget.isWaiting(holder) else { return }
-        let (held, missing) = memory(of: id)
+    package func requestBatches(_ id: GrepStreamID, _ context: NodeContext) {
+        guard let stream = streams[id], !context.budget.isWaiting(stream.holder) else { return }
+        let missing = stream.parts.reduce(0) { $0 + $1.missingBytes }
+        let (bytes, holder) = (stream.parts.reduce(missing) { $0 + $1.heldBytes }, stream.holder)
         if missing > 0 {
             let isReserved =
-                streams[id]?.pendingRequest == nil
-                ? context.budget.reserveIfPossible(held + missing, for: holder)
-                : context.reserve(held + missing, for: holder, then: .event(.grepMemoryGranted(id)))
+                stream.pendingRequest == nil
+                ? context.budget.reserveIfPossible(bytes, for: holder)
+                : context.reserve(bytes, for: holder, then: .event(.grepMemoryGranted(id)))
             guard isReserved else { return }
-            for part in parts(of: id) { streams[part]?.grantMissingBytes() }
+            for part in stream.parts { part.grantMissingBytes() }
         }
-        context.budget.hold(held + missing, for: holder)
-        for part in parts(of: id) {
-            for index in streams[part]?.sourcesToFetch ?? [] {
-                requestNextBatch(part, index, context)
-            }
+        context.budget.hold(bytes, for: holder)
+        for part in stream.parts {
+            for index in part.sourcesToFetch { requestNextBatch(part, index, context) }
         }
     }
 
     /// Brings the holder of a grep or a confirmation up to date.
-    private func countMemory(of id: UInt64, _ context: NodeContext) {
-        guard let holder = memoryHolder(of: id) else { return }
-        context.budget.hold(memory(of: holder.number).held, for: holder)
+    private func countMemory(of stream: CoordinatedGrep, _ context: NodeContext) {
+        context.budget.hold(stream.root.parts.reduce(0) { $0 + $1.heldBytes }, for: stream.holder)
     }
 
     /// Frees the memory of an idle grep that keeps others waiting.
-    private mutating func checkMemory(of id: UInt64, _ context: NodeContext) {
-        guard let holder = memoryHolder(of: id), let grep = streams[holder.number] else { return }
-        let (now, timeout) = (context.now.instant, ClientEviction.stallTimeout)
+    private mutating func checkMemory(of stream: CoordinatedGrep, _ context: NodeContext) {
+        let (grep, now, timeout) = (stream.root, context.now.instant, ClientEviction.stallTimeout)
         guard now - max(grep.lastUse, grep.lastReply) >= timeout else { return }
         if grep.pendingRequest == nil {
             guard context.budget.starvation(causedBy: grep.session, at: now) >= timeout
             else { return }
-            context.budget.release(holder)
-            restartLargeSearches(of: id, context)
-        } else if context.budget.isWaiting(holder) {
+            context.budget.release(grep.holder)
+            restartLargeSearches(of: stream, context)
+        } else if context.budget.isWaiting(grep.holder) {
             guard mayExceed(context.budget, for: grep.session) else { return }
-            context.budget.release(holder)
-            for part in parts(of: holder.number) { streams[part]?.grantMissingBytes() }
-            requestBatches(holder.number, context)
+            context.budget.release(grep.holder)
+            for part in grep.parts { part.grantMissingBytes() }
+            requestBatches(grep.id, context)
         }
     }
 
@@ -1171,52 +1009,34 @@ extension GrepCoordinator {
     private func mayExceed(_ budget: MemoryBudget, for session: UInt64) -> Bool {
         RequestOrigin(session: session) != .client
             && streams.keys.allSatisfy {
-                let other = MemoryHolder(.greps, session: session, number: $0)
+                let other = MemoryHolder(.greps, session: session, number: $0.number)
                 return budget.isWaiting(other)
                     || budget.bytes(of: other) < SearchTask.maxPrefetchBytes
             }
     }
 
     /// Discards large batches, and opens their searches again after the last key merged.
-    private mutating func restartLargeSearches(of id: UInt64, _ context: NodeContext) {
-        guard let stream = streams[id] else { return }
+    private mutating func restartLargeSearches(of stream: CoordinatedGrep, _ context: NodeContext) {
         let minBytes = 4 * context.budget.spareGrepAllowance
-        for (index, source) in stream.sources.enumerated()
-        where source.hedgeOf == nil && stream.batchMemory(of: index) > minBytes {
-            streams[id]?.merger.discardBuffered(index)
-            guard !source.isFinished || stream.merger.hasBufferedHits(index) else { continue }
-            let hedges = streams[id]?.dropHedges(of: source.search) ?? []
-            cancelSearches(hedges + [source], context)
-            streams[id]?.abandon(index)
-            open(
-                [source.owner: source.partitions], after: stream.merger.last,
-                attempts: source.attempts, for: id, context)
+        for (index, share) in stream.shares.enumerated()
+        where share.hedgeOf == nil && stream.batchMemory(of: index) > minBytes {
+            let isNeeded = share.isOpen || stream.merger.hasBufferedHits(index)
+            stream.merger.discardBuffered(index)
+            guard isNeeded else { continue }
+            abandon(stream.fanOut.hedges(of: index) + [index], of: stream, context)
+            stream.fanOut.ask(
+                share.owner, for: share.partitions, after: share.attempts, epoch: context.epoch)
+            openSearches(of: stream, after: stream.merger.last, context)
         }
-        countMemory(of: id, context)
-    }
-
-    private func memoryHolder(of id: UInt64) -> MemoryHolder? {
-        guard let session = streams[id]?.session else { return nil }
-        return MemoryHolder(.greps, session: session, number: streams[id]?.confirming?.grep ?? id)
-    }
-
-    /// Returns the IDs of a grep's confirmation, if it has one, and of the grep.
-    private func parts(of id: UInt64) -> [UInt64] {
-        guard let confirmation = streams[id]?.confirmationID else { return [id] }
-        return [confirmation, id]
-    }
-
-    private func memory(of id: UInt64) -> (held: Int, missing: Int) {
-        var (held, missing) = (0, 0)
-        for part in parts(of: id) {
-            held += streams[part]?.heldBytes ?? 0
-            missing += streams[part]?.missingBytes ?? 0
-        }
-        return (held, missing)
+        countMemory(of: stream, context)
     }
 }
 
 extension CoordinatedGrep {
+    fileprivate var holder: MemoryHolder {
+        MemoryHolder(.greps, session: session, number: root.id.number)
+    }
+
     fileprivate var heldBytes: Int {
         sources.indices.reduce(reservedBytes + window.memory) {
             $0 + batchMemory(of: $1)
@@ -1225,7 +1045,7 @@ extension CoordinatedGrep {
 
     /// Returns the memory for a search's batch and for the one that its replica prefetches.
     fileprivate func batchMemory(of index: Int) -> Int {
-        let allowance = sources[index].isFinished ? 0 : sources[index].allowance
+        let allowance = shares[index].isOpen ? sources[index].allowance : 0
         let prefetched = allowance > SearchTask.maxPrefetchBytes ? 0 : allowance
         return max(merger.memory(of: index), allowance) + prefetched
     }
@@ -1236,7 +1056,7 @@ extension CoordinatedGrep {
         return sourcesToFetch.reduce(reply) { $0 + missingAllowance(of: $1) }
     }
 
-    fileprivate mutating func grantMissingBytes() {
+    fileprivate func grantMissingBytes() {
         reservedBytes = collectedBytes
         for index in sourcesToFetch {
             let bytes = missingAllowance(of: index)

@@ -8,7 +8,10 @@ struct SearchCost: Equatable {
     /// The factor by which an automaton, or decompression, is slower than a sweep.
     private static let slowness = 8
 
-    init() {}
+    /// The cost of work that is cheaper than a message, and so stays on this node where it can.
+    static let ofMessages = SearchCost(ofOwner: 1)
+
+    init(ofOwner: Int = 0) { self.ofOwner = ofOwner }
 
     /// - Parameter isLimitedByMemory: Whether a prefilter searches the values in place.
     init(bytes: Int, indexedBytes: Int, partitions: Int, isLimitedByMemory: Bool) {

@@ -44,9 +44,9 @@ package enum ComponentEvent {
     /// A message that this node has sent to itself.
     indirect case message(any DecodablePeerMessage, MessageEnvelope)
     /// A message for this grep search could not be sent to the replica.
-    case searchSendFailed(UInt64)
+    case searchSendFailed(SearchID)
     /// The grep stream has been granted the memory for which it waited.
-    case grepMemoryGranted(UInt64)
+    case grepMemoryGranted(GrepStreamID)
 
     // Events about individual keys.
     /// Requests a quorum read.

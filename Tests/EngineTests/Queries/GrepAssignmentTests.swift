@@ -14,11 +14,11 @@ struct GrepAssignmentTests {
         let cost = SearchCost(
             bytes: bytes, indexedBytes: Int(Double(bytes) * indexed), partitions: Partition.count,
             isLimitedByMemory: isLimitedByMemory)
-        let (parts, missing) = cluster.nodes[0].node.withReplica {
-            GrepCoordinator().assign(PartitionSet(Partition.all), cost: cost, excluding: [], $1, $0)
+        let fanOut = cluster.nodes[0].node.planGrep(cost: cost)
+        #expect(fanOut.uncovered.isEmpty)
+        return cluster.nodes.map { test in
+            fanOut.shares.first { $0.owner == test.node.id }?.partitions.count ?? 0
         }
-        #expect(missing.isEmpty)
-        return cluster.nodes.map { parts[$0.node.context.id]?.count ?? 0 }
     }
 
     @Test(

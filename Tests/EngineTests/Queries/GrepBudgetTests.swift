@@ -196,20 +196,15 @@ struct GrepBudgetTests {
         let test = Self.node { $0.limits.maxConcurrentSearches = 0 }
         let partitions = Partition.all.map { $0 }
         let halves = [
-            test.node.id: PartitionSet(Array(partitions.prefix(512))),
-            NodeID(high: .max, low: 1): PartitionSet(Array(partitions.suffix(512))),
-            NodeID(high: 0, low: 1): PartitionSet(),
+            (NodeID(high: 0, low: 1), PartitionSet()),
+            (test.node.id, PartitionSet(Array(partitions.prefix(512)))),
+            (NodeID(high: .max, low: 1), PartitionSet(Array(partitions.suffix(512)))),
         ]
-        var stream = CoordinatedGrep(
-            query: GrepQuery("needle"), session: 77,
-            deadline: GrepDeadline(timeout: .seconds(30), now: test.now.instant),
-            batchDocuments: 512, now: test.now.instant)
+        let stream = CoordinatedGrep(GrepQuery("needle"), shares: halves, now: test.now.instant)
         stream.pendingRequest = RequestID(session: 77, number: 1)
-        test.node.greps.streams[9] = stream
+        test.node.greps.streams[stream.id] = stream
         test.node.effects = []
-        test.change {
-            $0.greps.open(halves, after: nil, attempts: FailedSearchAttempts(), for: 9, $0.context)
-        }
+        test.change { $0.greps.openSearches(of: stream, after: nil, $0.context) }
         let failures = test.node.effects.compactMap { effect -> GrepvineFailure? in
             guard case .reply(.failure(let failure), _) = effect else { return nil }
             return failure
@@ -224,15 +219,13 @@ struct GrepBudgetTests {
         let halves = [Partition.all.prefix(512), Partition.all.suffix(512)].map {
             PartitionSet(Array($0))
         }
-        var stream = CoordinatedGrep(
-            query: GrepQuery("needle"), session: 1,
-            deadline: GrepDeadline(timeout: .seconds(30), now: .start), batchDocuments: 512,
-            now: .start)
-        for (number, half) in halves.enumerated() {
+        let owners = [NodeID(high: 1, low: 0), NodeID(high: 1, low: 1)]
+        let stream = CoordinatedGrep(
+            GrepQuery("needle"), shares: Array(zip(owners, halves)), now: .start)
+        for id in [SearchID(0), SearchID(1)] {
             stream.add(
-                CoordinatedGrep.ReplicaSearch(
-                    owner: NodeID(high: 1, low: UInt64(number)), partitions: half,
-                    search: UInt64(number), requestedAt: .start, deadline: .distantFuture))
+                CoordinatedGrep.ReplicaSearch(id: id, requestedAt: .start, deadline: .distantFuture)
+            )
         }
         let hit = GrepHit(key: "k", version: .zero, matchingLines: 1)
         stream.receive(
@@ -250,23 +243,18 @@ struct GrepBudgetTests {
         let halves = [Partition.all.prefix(512), Partition.all.suffix(512)].map {
             PartitionSet(Array($0))
         }
-        var stream = CoordinatedGrep(
-            query: GrepQuery("needle"), session: 77,
-            deadline: GrepDeadline(timeout: .seconds(30), now: test.now.instant),
-            batchDocuments: 512, now: test.now.instant)
+        let stream = CoordinatedGrep(
+            GrepQuery("needle"), shares: [(peer, PartitionSet(Partition.all))],
+            now: test.now.instant)
         stream.pendingRequest = RequestID(session: 77, number: 1)
-        stream.add(
-            CoordinatedGrep.ReplicaSearch(
-                owner: peer, partitions: PartitionSet(Partition.all), search: 5,
-                requestedAt: test.now.instant, deadline: .distantFuture, epoch: 1))
-        test.node.greps.streams[9] = stream
-        test.node.greps.streamIDBySearch[5] = 9
-        test.node.effects = []
+        test.node.greps.streams[stream.id] = stream
         let skipped = SkippedPartitions(unavailable: halves[0], stale: halves[1])
         test.change {
+            $0.greps.openSearches(of: stream, after: nil, $0.context)
             $0.greps.handleGrepBatch(
-                GrepBatchMessage(number: 0, state: .complete, skipped: skipped), of: 5, epoch: 1,
-                $0.context, $0.replica)
+                GrepBatchMessage(number: 0, state: .complete, skipped: skipped),
+                of: stream.sources[0].id,
+                epoch: 1, $0.context, $0.replica)
         }
         // Both halves were retried on this node, which is at its search limit.
         #expect(test.metrics.grep.searchesRejected == 2)

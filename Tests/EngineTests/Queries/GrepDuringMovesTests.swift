@@ -56,10 +56,8 @@ struct GrepDuringMovesTests {
         let cluster = ThreeNodeCluster(owners: 2)
         let partitions = PartitionSet([Partition(of: "k")])
         cluster.install(cluster.jointTopology(moving: Partition(of: "k")))
-        let assigned = cluster.nodes[0].change {
-            $0.greps.assign(partitions, toAllOwners: true, excluding: [], $0.context, $0.replica)
-        }
-        #expect(assigned.parts.keys.map(\.high).sorted() == [2, 3])
+        let fanOut = cluster.nodes[0].node.planGrep(on: .allOwners, partitions: partitions.elements)
+        #expect(fanOut.shares.map(\.owner.high) == [2, 3])
         let message = GrepOpenMessage(partitions: partitions, after: nil, query: GrepQuery("v"))
         let skipped = cluster.nodes[0].change {
             $0.greps.skippedPartitions(of: message, epoch: 3, $0.context, $0.replica)

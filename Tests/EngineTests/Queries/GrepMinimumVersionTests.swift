@@ -212,10 +212,7 @@ struct GrepMinimumVersionTests {
             GrepQuery.KeyVersion(GrepvineKey($0), MinimumVersionCase.version(-50))
         }
         let owners = (1...3).map { NodeID(high: 0, low: $0) }
-        var stream = CoordinatedGrep(
-            query: Self.query(seen), session: 1,
-            deadline: GrepDeadline(timeout: .seconds(30), now: .start), batchDocuments: 512,
-            now: .start)
+        let stream = CoordinatedGrep(Self.query(seen), now: .start)
         for (owner, keys) in zip(owners, [["a"], ["b"], ["a", "b", "c"]]) {
             stream.recordKeys(missing: keys.map { GrepvineKey($0) }, at: owner) { _ in owners }
         }

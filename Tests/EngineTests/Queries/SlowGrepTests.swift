@@ -69,17 +69,13 @@ struct SlowGrepTests {
     func keepalive(_ isReaderWaiting: Bool) {
         let cluster = ThreeNodeCluster()
         let (test, now) = (cluster.nodes[0], cluster.nodes[0].now.instant)
-        var stream = CoordinatedGrep(
-            query: GrepQuery("needle"), session: 1,
-            deadline: GrepDeadline(timeout: .seconds(30), now: now), batchDocuments: 512, now: now)
+        let stream = CoordinatedGrep(
+            GrepQuery("needle"), shares: [(cluster.nodes[1].node.id, PartitionSet())], now: now)
         stream.add(
             CoordinatedGrep.ReplicaSearch(
-                owner: cluster.nodes[1].node.id, partitions: PartitionSet(), search: 2,
-                isWaiting: false, requestedAt: now - .seconds(20), deadline: now))
-        if isReaderWaiting { stream.pendingRequest = RequestID(session: 1, number: 1) }
-        var greps = GrepCoordinator()
-        greps.streams[1] = stream
-        greps.keepSearchesOpen(of: 1, test.node.context)
+                id: SearchID(2), isWaiting: false, requestedAt: now - .seconds(20), deadline: now))
+        if isReaderWaiting { stream.pendingRequest = RequestID(session: 77, number: 1) }
+        GrepCoordinator().keepSearchesOpen(of: stream, test.node.context)
         #expect(cluster.exchange()[.grepNext] == (isReaderWaiting ? 1 : nil))
     }
 

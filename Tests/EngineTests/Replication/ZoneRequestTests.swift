@@ -48,16 +48,11 @@ struct ZoneRequestTests {
     func grep() {
         let cluster = ThreeNodeCluster(owners: 2, zones: ["a", "b", "a"])
         let ids = cluster.nodes.map { $0.node.id }
-        func searched(excluding failed: [NodeID]) -> [NodeID] {
-            cluster.nodes[0].change { node in
-                let all = PartitionSet(Partition.all)
-                return Array(
-                    node.greps.assign(all, excluding: failed, node.context, node.replica).parts.keys
-                )
-            }
-        }
-        #expect(searched(excluding: []) == [ids[2]])
-        #expect(searched(excluding: [ids[2]]) == [ids[1]])
+        let node = cluster.nodes[0].node
+        var fanOut = node.planGrep()
+        #expect(fanOut.shares.map(\.owner) == [ids[2]])
+        fanOut.fail(0, node.greps.ranking(cost: SearchCost(), node.context, node.replica))
+        #expect(fanOut.shares.map(\.owner) == [ids[2], ids[1]])
     }
 
     @Test("a node that was started with another zone than the topology records reports it")

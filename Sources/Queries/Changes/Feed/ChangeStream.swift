@@ -226,6 +226,7 @@ extension ChangeStream {
     }
 
     private func requestBatches(_ context: NodeContext) {
+        invariant(phase != .existing, rule: "F5", "journals are read before the existing keys")
         // A short entry takes several times its size once it is queued.
         let share = context.budget.isShort ? 0 : fairShare / 16 / max(1, sources.count)
         let freeBytes = min(max(share, 2 << 10), 1 << 20)
@@ -449,6 +450,9 @@ extension ChangeStream {
             emit(event, context)
         case .candidate(let candidate):
             guard candidate.stage == .ready || candidate.stage == .dropped else { return false }
+            costlyInvariant(
+                candidate.isLost || candidate === window.first, rule: "F1",
+                "a candidate was decided outside the window")
             if candidate.stage != .dropped, !isCovered(candidate) {
                 guard !isOutputFull else { return false }
                 deliver(candidate, context)
@@ -600,6 +604,11 @@ extension ChangeStream {
                 emit(.gap(gap), context)
             }
         }
+        costlyInvariant(
+            availability.contains(.pending)
+                || Self.unwitnessed(by: sources.filter { $0.availability(context) == .readable })
+                    .allSatisfy(missing.contains),
+            rule: "F4", "a partition has no witness, and is neither missing nor part of a gap")
         probes.isWanted =
             lost == 0
             && readable.contains { source in
@@ -904,6 +913,9 @@ extension ChangeStream {
         guard !postpone(round, in: topology, context) else { return }
         let rule = InspectionRule(countsExpiry: countsExpiry, now: context.now.wall)
         for (candidate, replies) in zip(round.candidates, round.replies) {
+            costlyInvariant(
+                candidate.stage == .inspecting, rule: "F3",
+                "a candidate became \(candidate.stage) before its owners had replied")
             switch rule.verdict(on: candidate.state, replies, intersection: startIntersection) {
             case .deliver: prepare(candidate, context)
             case .superseded(let state) where query.grep == nil:
@@ -956,6 +968,7 @@ extension ChangeStream {
 extension ChangeStream {
     /// Requests the next batch of existing keys or matches.
     private func continueExisting(in topology: Topology, _ context: NodeContext) {
+        invariant(phase == .existing, rule: "F5", "existing keys are read while \(phase)")
         if search == nil { search = FeedSearch(searchQuery, id: slot.nextID(context)) }
         requestHits(in: topology, context)
     }

@@ -42,6 +42,7 @@ struct DeliveredStates {
 
     /// Records a delivery of a state that the table does not cover.
     mutating func insert(_ rank: StateRank, of key: Fingerprint) {
+        costlyInvariant(!covers(rank, of: key), rule: "F2", "\(rank.version) is delivered again")
         current[key] = rank
         if current.count >= generationSize { rotate(keepingCapacity: true) }
     }

@@ -53,6 +53,11 @@ struct FeedQueue {
     }
 
     mutating func removeFirst() {
+        if case .candidate(let candidate) = items[head].content {
+            invariant(
+                candidate.stage == .ready || candidate.stage == .dropped, rule: "F1",
+                "the cursor passes a candidate at the stage \(candidate.stage)")
+        }
         items[head].content = .event(.endOfExisting)
         bytes -= items[head].bytes
         head += 1

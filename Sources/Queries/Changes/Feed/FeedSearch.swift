@@ -58,7 +58,7 @@ package struct FeedSearch {
             return retries ? nil : .failed(failure)
         }
         guard case .hits(let batch) = response else {
-            preconditionFailure("a grep was answered with \(response)")
+            invariantFailure("a grep was answered with \(response)")
         }
         if let key = batch.hits.lastKey { (lastKey, hasNewHits) = (key, true) }
         guard var summary = batch.summary else {

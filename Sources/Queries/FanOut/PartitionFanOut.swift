@@ -1,0 +1,304 @@
+import GrepvineDistCore
+import GrepvineReplication
+
+/// Divides work on a set of partitions among their owners, and replaces the owners that fail or
+/// decline (rules G2, G5 and C8; docs/design/grep.md).
+///
+/// Each partition is at all times in enough shares, or in `uncovered`. Shares are only ever
+/// appended, so the caller finds the new ones at the end and keeps its own state under their index.
+struct PartitionFanOut {
+    /// The owners that must answer for each partition.
+    enum Coverage { case oneOwner, allOwners, quorum }
+
+    /// What happens to a partition whose owners have all been tried.
+    enum Fallback {
+        /// Stale owners are tried again for this long, since the writes that they lack are usually
+        /// in flight. Then their data is accepted, and the partition is reported as stale.
+        case wait(Duration)
+        /// Stale owners are accepted at once, and then those that have failed are tried again.
+        case widen
+    }
+
+    /// The partitions for which one owner is asked.
+    struct Share {
+        enum State: Equatable {
+            case asked, answered
+            /// The share has no owner yet. It waits for a topology, or else for stale owners.
+            case deferred(untilEpoch: UInt64?)
+            /// The share has failed or was replaced, and no longer counts.
+            case abandoned
+        }
+
+        /// The owner; `.none` for a deferred share.
+        let owner: NodeID
+        fileprivate(set) var partitions: PartitionSet
+        let attempts: Attempts
+        /// The epoch in which the owner was chosen.
+        let epoch: UInt64
+        fileprivate(set) var state = State.asked
+        /// The slow share that this one duplicates. A hedge counts only once it has replaced that.
+        fileprivate(set) var hedgeOf: Int?
+
+        var isDeferred: Bool { if case .deferred = state { true } else { false } }
+        var isOpen: Bool { state == .asked || isDeferred }
+        fileprivate var counts: Bool { (state == .asked || state == .answered) && hedgeOf == nil }
+
+        /// Whether the share counts towards the quorum of a partition with its present owners.
+        func votes(on partition: Partition, in topology: Topology?) -> Bool {
+            counts && partitions.contains(partition) && epoch >= topology?.changedAt(partition) ?? 0
+        }
+
+        func canResume(in epoch: UInt64) -> Bool {
+            if case .deferred(let awaited?) = state { awaited <= epoch } else { false }
+        }
+    }
+
+    /// The owners that were tried without success for the partitions of a share.
+    struct Attempts {
+        fileprivate(set) var failed: [NodeID] = []
+        /// Owners that may have missed writes, or lack a version that the work requires.
+        fileprivate var stale: [NodeID] = []
+        /// When all remaining owners were first found to be stale.
+        fileprivate(set) var staleSince: Instant?
+        /// Whether a stale owner should answer with the data that it has.
+        fileprivate(set) var allowsStale = false
+        /// Whether the owner has failed before and no other is left, so it may take its time.
+        fileprivate(set) var isFinal = false
+        /// How often a change of the topology has excused an owner that declined.
+        fileprivate var excuses = 0
+
+        func excludes(_ owner: NodeID) -> Bool { failed.contains(owner) || stale.contains(owner) }
+    }
+
+    static let maxExcuses = 8
+
+    private(set) var coverage: Coverage
+    private let fallback: Fallback
+    private(set) var shares: [Share] = []
+    /// The partitions whose answers are missing or incomplete, and the reasons for that.
+    private(set) var uncovered = PartitionSet()
+    private(set) var reasons: Set<GrepSummary.IncompleteReason> = []
+    /// The partitions that the work needs, and the epoch in which it began.
+    private var wanted = PartitionSet()
+    private var epoch: UInt64 = 0
+
+    init(_ coverage: Coverage, fallback: Fallback) {
+        (self.coverage, self.fallback) = (coverage, fallback)
+    }
+
+    var isFinished: Bool { !shares.contains { $0.isOpen } }
+
+    mutating func start(_ partitions: PartitionSet, _ ranking: OwnerRanking) {
+        (wanted, epoch) = (partitions, ranking.epoch)
+        assign(partitions, to: coverage, after: Attempts(), ranking)
+    }
+
+    /// Begins again with a quorum of each partition. All shares must have been abandoned.
+    mutating func raiseToQuorum(_ ranking: OwnerRanking) {
+        invariant(shares.allSatisfy { $0.state == .abandoned }, rule: "G5", "a share still counts")
+        coverage = .quorum
+        start(wanted, ranking)
+    }
+
+    /// Adds a share for a node of the caller's choice.
+    mutating func ask(
+        _ owner: NodeID, for partitions: PartitionSet, after attempts: Attempts = Attempts(),
+        epoch: UInt64
+    ) {
+        shares.append(Share(owner: owner, partitions: partitions, attempts: attempts, epoch: epoch))
+    }
+
+    /// Records that an owner has answered for all partitions that it has not declined.
+    mutating func finish(_ index: Int) {
+        invariant(shares[index].state == .asked, "a share that is \(shares[index].state) answers")
+        shares[index].state = .answered
+    }
+
+    /// Ends a share without replacing it.
+    mutating func abandon(_ index: Int) {
+        (shares[index].state, shares[index].hedgeOf) = (.abandoned, nil)
+    }
+
+    /// Forgets partitions that the work no longer needs, and finishes the shares that had no other.
+    mutating func retire(where isDone: (Partition) -> Bool) {
+        let done = PartitionSet(wanted.elements.filter(isDone))
+        wanted.subtract(done)
+        for index in shares.indices where !shares[index].partitions.isEmpty {
+            shares[index].partitions.subtract(done)
+            if shares[index].partitions.isEmpty, shares[index].isOpen {
+                shares[index].state = .answered
+            }
+        }
+    }
+
+    mutating func report(_ partitions: PartitionSet, as reason: GrepSummary.IncompleteReason) {
+        guard !partitions.isEmpty else { return }
+        uncovered.formUnion(partitions)
+        reasons.insert(reason)
+    }
+
+    /// Records a reason for an incomplete result that concerns no partition.
+    mutating func report(_ reason: GrepSummary.IncompleteReason) { reasons.insert(reason) }
+
+    /// Reports the partitions that are still open at the deadline.
+    mutating func stop() {
+        for share in shares where share.isOpen && share.hedgeOf == nil {
+            report(
+                share.partitions, as: share.state == .deferred(untilEpoch: nil) ? .stale : .deadline
+            )
+        }
+        reasons.insert(.deadline)
+    }
+
+    /// Whether enough owners have answered for each partition that is not reported. The size of a
+    /// quorum is known only if the topology has not changed.
+    func accountsForAllPartitions(in topology: Topology?) -> Bool {
+        var claimed = wanted
+        claimed.subtract(uncovered)
+        if coverage == .quorum, let topology, topology.epoch == epoch {
+            return claimed.elements.allSatisfy {
+                voters(of: $0, in: topology).count >= topology.repliesNeeded(at: .quorum, for: $0)
+            }
+        }
+        for share in shares where share.counts { claimed.subtract(share.partitions) }
+        return claimed.isEmpty
+    }
+}
+
+/// Failover.
+extension PartitionFanOut {
+    /// Replaces an owner that has timed out, lost its link or rejected the work.
+    mutating func fail(
+        _ index: Int, because reason: GrepSummary.IncompleteReason = .unreachable,
+        _ ranking: OwnerRanking
+    ) {
+        replace(index, excluding: [shares[index].owner], because: reason, ranking)
+    }
+
+    /// Replaces a share by its hedges, or by other owners if it has none.
+    mutating func replace(
+        _ index: Int, excluding owners: [NodeID] = [],
+        because reason: GrepSummary.IncompleteReason = .unreachable, _ ranking: OwnerRanking
+    ) {
+        let (share, hedges) = (shares[index], hedges(of: index))
+        invariant(share.state == .asked && share.hedgeOf == nil, "cannot replace \(share)")
+        abandon(index)
+        for hedge in hedges { shares[hedge].hedgeOf = nil }
+        // A hedge may run on an owner that has meanwhile taken another place in the quorum.
+        guard hedges.isEmpty || coverage == .quorum else { return }
+        var attempts = share.attempts
+        attempts.failed += owners
+        assign(share.partitions, to: failoverCoverage, after: attempts, because: reason, ranking)
+    }
+
+    /// Reassigns partitions that an owner has declined. The owner is ruled out only if no change of
+    /// the topology explains its answer (rule M1).
+    ///
+    /// - Parameter epoch: The owner's epoch. The caller must send the topology if that is older.
+    mutating func decline(
+        _ declined: PartitionSet, of index: Int, asStale: Bool, epoch: UInt64,
+        _ ranking: OwnerRanking
+    ) {
+        let share = shares[index]
+        var rest = declined
+        rest.formIntersection(share.partitions)
+        shares[index].partitions.subtract(rest)
+        let moved = PartitionSet(
+            rest.elements.filter { ranking.topology?.changedAt($0) ?? 0 > share.epoch })
+        assign(moved, to: coverage, after: Attempts(), ranking)
+        rest.subtract(moved)
+        guard !rest.isEmpty else { return }
+        var attempts = share.attempts
+        guard epoch != ranking.epoch || !moved.isEmpty, attempts.excuses < Self.maxExcuses else {
+            if asStale {
+                attempts.stale.append(share.owner)
+            } else {
+                attempts.failed.append(share.owner)
+            }
+            return assign(rest, to: failoverCoverage, after: attempts, ranking)
+        }
+        attempts.excuses += 1
+        if epoch > ranking.epoch { return postpone(rest, after: attempts, untilEpoch: epoch) }
+        ask(share.owner, for: rest, after: attempts, epoch: ranking.epoch)
+    }
+
+    /// Chooses owners for a deferred share, whose topology has arrived or whose delay has passed.
+    mutating func resume(_ index: Int, _ ranking: OwnerRanking) {
+        let share = shares[index]
+        invariant(share.isDeferred, "a share that is \(share.state) resumes")
+        abandon(index)
+        let coverage = share.state == .deferred(untilEpoch: nil) ? failoverCoverage : coverage
+        assign(share.partitions, to: coverage, after: share.attempts, ranking)
+    }
+
+    /// Returns shares that would take over all partitions of a slow one; nil if owners are lacking.
+    func replacements(for index: Int, excluding owners: [NodeID], _ ranking: OwnerRanking)
+        -> [Share]?
+    {
+        var attempts = shares[index].attempts
+        attempts.failed += owners + [shares[index].owner]
+        let (parts, missing) = ranking.assign(
+            shares[index].partitions, to: failoverCoverage, after: attempts
+        ) { voters(of: $0, in: ranking.topology, ignoring: index) }
+        guard missing.isEmpty else { return nil }
+        return parts.map {
+            Share(
+                owner: $0, partitions: $1, attempts: attempts, epoch: ranking.epoch, hedgeOf: index)
+        }
+    }
+
+    /// Asks the `replacements` of a slow share, without giving it up.
+    mutating func hedge(with replacements: [Share]) { shares += replacements }
+
+    func hedges(of index: Int) -> [Int] { shares.indices.filter { shares[$0].hedgeOf == index } }
+
+    /// One owner is enough to replace another, also where all were asked.
+    private var failoverCoverage: Coverage { coverage == .allOwners ? .oneOwner : coverage }
+
+    private func voters(of partition: Partition, in topology: Topology?, ignoring: Int? = nil)
+        -> [NodeID]
+    {
+        var voters: [NodeID] = []
+        for index in shares.indices
+        where index != ignoring && shares[index].votes(on: partition, in: topology)
+            && !voters.contains(shares[index].owner)
+        {
+            voters.append(shares[index].owner)
+        }
+        return voters
+    }
+
+    private mutating func postpone(_ partitions: PartitionSet, after: Attempts, untilEpoch: UInt64?)
+    {
+        ask(.none, for: partitions, after: after, epoch: epoch)
+        shares[shares.count - 1].state = .deferred(untilEpoch: untilEpoch)
+    }
+
+    private mutating func assign(
+        _ partitions: PartitionSet, to coverage: Coverage, after attempts: Attempts,
+        because reason: GrepSummary.IncompleteReason = .unreachable, _ ranking: OwnerRanking
+    ) {
+        guard !partitions.isEmpty else { return }
+        let (parts, missing) = ranking.assign(partitions, to: coverage, after: attempts) {
+            voters(of: $0, in: ranking.topology)
+        }
+        for (owner, part) in parts { ask(owner, for: part, after: attempts, epoch: ranking.epoch) }
+        guard !missing.isEmpty else { return }
+        var next = attempts
+        switch fallback {
+        case .wait(let timeout) where !attempts.stale.isEmpty:
+            let since = attempts.staleSince ?? ranking.now
+            next = Attempts(failed: attempts.failed, staleSince: since)
+            if ranking.now < since + timeout {
+                return postpone(missing, after: next, untilEpoch: nil)
+            }
+            report(missing, as: .stale)
+            guard !attempts.allowsStale else { return }
+            next.allowsStale = true
+        case .widen where !attempts.allowsStale: (next.allowsStale, next.stale) = (true, [])
+        case .widen where !attempts.failed.isEmpty: (next.isFinal, next.failed) = (true, [])
+        case .wait, .widen: return report(missing, as: reason)
+        }
+        assign(missing, to: coverage, after: next, ranking)
+    }
+}
