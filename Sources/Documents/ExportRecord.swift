@@ -32,16 +32,9 @@ package struct ExportRecord: Hashable, Sendable {
 
     /// Whether `line` begins with `{"$key"`, apart from white space.
     package static func isRecord(_ line: UnsafeRawBufferPointer) -> Bool {
-        var index = 0
-        func skip(_ token: [UInt8]) -> Bool {
-            while index < line.count, unsafe line[index] <= 0x20 { index += 1 }
-            for byte in token {
-                guard index < line.count, unsafe line[index] == byte else { return false }
-                index += 1
-            }
-            return true
-        }
-        return skip(openingBrace) && skip(keyName)
+        var cursor = unsafe JSONCursor(line)
+        return cursor.skip("{") && cursor.skip("\"")
+            && keyName.indices.allSatisfy { cursor.byte(at: cursor.index + $0) == keyName[$0] }
     }
 
     /// Parses a line for which `isRecord` is true.
@@ -70,8 +63,7 @@ package struct ExportRecord: Hashable, Sendable {
         Self.types.first { $0.type == contentType }?.name ?? "\(contentType.rawValue)"
     }
 
-    private static let openingBrace = Array("{".utf8)
-    private static let keyName = Array(#""$key""#.utf8)
+    private static let keyName = Array(#"$key""#.utf8)
     private static let types: [(name: String, type: GrepvineContentType)] = [
         ("bytes", .bytes), ("text", .text), ("json", .json), ("hash", .hash), ("list", .list),
         ("set", .set), ("zset", .sortedSet), ("stream", .stream),

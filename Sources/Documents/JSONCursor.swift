@@ -94,7 +94,7 @@ import GrepvineDistCore
         if skip("\"") { return skipRestOfString() }
         let first = byte(at: index)
         guard first == UInt8(ascii: "{") || first == UInt8(ascii: "[") else {
-            return skipScalar() || fail(.noValue)
+            return outOfLine { $0.skipScalar() } || fail(.noValue)
         }
         index &+= 1
         return (maxDepth > 0 || fail(.tooDeep))
@@ -130,7 +130,8 @@ import GrepvineDistCore
         return skip(close) || fail(isObject ? .openObject : .openArray)
     }
 
-    @inline(__always)
+    /// With this inlined, `skipValue` would be too large for the compiler to inline it.
+    @inline(never)
     private mutating func skipScalar() -> Bool {
         switch byte(at: index) {
         case UInt8(ascii: "t"): return takeWord(endingAfter: 4, with: "t", "r", "u", "e")
