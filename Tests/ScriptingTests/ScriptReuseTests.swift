@@ -113,7 +113,7 @@ struct ScriptReuseTests {
                     [:], AtomicCommand.Context(now: admin.test.now.wall, maxValueSize: 1024))
                 context.permissions = TransactionPermissions(user: "u\(user)", rights: .none)
                 let reply = try Self.engine(of: admin.test).run(
-                    Array("return 1".utf8), keys: [], arguments: [], in: context)
+                    Array("return 1".utf8), keys: [], arguments: [], in: &context)
                 #expect(reply == .integer(1))
             }
             return try Self.engine(of: admin.test).lua.interpreterCount
