@@ -662,12 +662,12 @@ extension GrepvineServer {
         while !node.context.isDrained, rounds < 16 {
             rounds += 1
             var effects: [NodeEffect] = []
-            swap(&effects, &node.context.effects)
+            node.context.swapEffects(with: &effects)
             for effect in effects { perform(effect) }
             // Growing the array again in every iteration would make malloc merge its free lists.
             if node.context.effects.isEmpty, effects.capacity < 1 << 14 {
                 effects.removeAll(keepingCapacity: true)
-                swap(&effects, &node.context.effects)
+                node.context.swapEffects(with: &effects)
             }
             deliverFastPathReplies()
             lastRepliedSession = nil

@@ -13,7 +13,7 @@ struct VersionClockTests {
 
     @Test("versions increase even when the wall clock goes backwards (V1)")
     func monotonic() {
-        var clock = VersionClock(origin: 4)
+        let clock = VersionClock(origin: 4)
         var last = GrepvineVersion.zero
         for wall in [100, 100, 50, 0, -7, 101, 100, 5_000, 4_999] as [Int64] {
             let next = clock.next(at: Self.wall(wall))
@@ -26,7 +26,7 @@ struct VersionClockTests {
 
     @Test("a new version exceeds every observed timestamp, even a future one (V1)")
     func lamport() {
-        var clock = VersionClock(origin: 2)
+        let clock = VersionClock(origin: 2)
         let newer = clock.observe(Self.clock(1_400, 9), at: Self.wall(1_000))
         #expect(newer)
         let next = clock.next(at: Self.wall(1_000)).clock
@@ -38,7 +38,7 @@ struct VersionClockTests {
 
     @Test("a counter overflow carries into the milliseconds and never wraps (V1)")
     func overflow() {
-        var clock = VersionClock(origin: 2)
+        let clock = VersionClock(origin: 2)
         var last = clock.next(at: Self.wall(1_000))
         for _ in 0..<65_535 { last = clock.next(at: Self.wall(1_000)) }
         #expect(last.clock == Self.clock(1_000, 65_535))
@@ -50,7 +50,7 @@ struct VersionClockTests {
         "a timestamp more than 500 ms ahead is rejected and counted (V3)",
         arguments: [(499, 0, true), (500, 0, true), (500, 65_535, true), (501, 0, false)])
     func skew(ahead: Int64, counter: UInt64, isAccepted: Bool) {
-        var clock = VersionClock(origin: 2)
+        let clock = VersionClock(origin: 2)
         let before = clock.next(at: Self.wall(10_000)).clock
         let timestamp = Self.clock(10_000 + ahead, counter)
         let accepted = clock.observe(timestamp, at: Self.wall(10_000))
@@ -61,7 +61,7 @@ struct VersionClockTests {
 
     @Test("a rejected timestamp is accepted once the wall clock catches up")
     func acceptedLater() {
-        var clock = VersionClock(origin: 2)
+        let clock = VersionClock(origin: 2)
         let early = clock.observe(Self.clock(2_000), at: Self.wall(1_000))
         #expect(!early)
         let inTime = clock.observe(Self.clock(2_000), at: Self.wall(1_500))
@@ -70,7 +70,7 @@ struct VersionClockTests {
 
     @Test("a new version exceeds an observed one, unless that is too far ahead (W2, V3)")
     func floor() {
-        var clock = VersionClock(origin: 2)
+        let clock = VersionClock(origin: 2)
         let floor = GrepvineVersion(clock: Self.clock(1_300, 7), origin: .max)
         _ = clock.observe(floor.clock, at: Self.wall(1_000))
         let above = clock.next(at: Self.wall(1_000))
@@ -82,7 +82,7 @@ struct VersionClockTests {
 
     @Test("a clock that was set back accepts timestamps below its own latest one (V3)")
     func setBack() {
-        var clock = VersionClock(origin: 2)
+        let clock = VersionClock(origin: 2)
         _ = clock.next(at: Self.wall(60_000))
         let own = clock.observe(Self.clock(59_000), at: Self.wall(1_000))
         #expect(own)
@@ -93,7 +93,7 @@ struct VersionClockTests {
     func farFuture() {
         #expect(HybridTimestamp(Self.wall(.max)).rawValue == UInt64.max << 16)
         #expect(HybridTimestamp(Self.wall(.min)).rawValue == 0)
-        var clock = VersionClock(origin: 2)
+        let clock = VersionClock(origin: 2)
         let isAccepted = clock.observe(HybridTimestamp(rawValue: .max), at: Self.wall(1_000))
         #expect(!isAccepted)
         let next = clock.next(at: Self.wall(1_000)).clock

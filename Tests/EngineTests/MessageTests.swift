@@ -188,7 +188,7 @@ struct MessageTests {
     func lastTimestamp() {
         let last = GrepvineVersion.upperBound(HybridTimestamp(rawValue: .max))
         #expect(last.successor(salt: 0) == last)
-        var clock = VersionClock(origin: 2)
+        let clock = VersionClock(origin: 2)
         clock.advance(last.clock)
         let first = clock.next(at: TestNode.start)
         let second = clock.next(at: TestNode.start)

@@ -37,10 +37,10 @@ struct BackpressureTests {
             Member(
                 id: id, name: "n\(id.high)", address: GrepvineAddress(host: "h\(id.high)", port: 1))
         }
-        test.node.context.topology = Topology(
-            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 2,
-            members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] })
-        test.node.context.isSoleOwner = false
+        test.node.context.route(
+            by: Topology(
+                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 2,
+                members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] }))
         test.node.context.updatePeers()
         test.node.handle(.linkUp(Self.other), at: test.now)
         _ = sentRequests(.read)

@@ -36,14 +36,15 @@ final class ClusterModeFixture {
                 address: GrepvineAddress(host: "10.0.0.\(index + 1)", port: 7946),
                 respPort: UInt16(7001 + index))
         }
-        test.node.context.topology = Topology(
-            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: replicas,
-            members: members,
-            ownerTable: (0..<Partition.count).flatMap { (partition: Int) -> [UInt16] in
-                let first = partition / 64
-                return (first..<first + replicas).map { UInt16($0 % 3) }
-            })
-        test.node.context.isSoleOwner = false
+        test.node.context.route(
+            by: Topology(
+                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2,
+                replicas: replicas,
+                members: members,
+                ownerTable: (0..<Partition.count).flatMap { (partition: Int) -> [UInt16] in
+                    let first = partition / 64
+                    return (first..<first + replicas).map { UInt16($0 % 3) }
+                }))
         test.node.context.updatePeers()
         for index in 1...2 {
             start(index, at: "10.0.0.\(index + 1)", respPort: UInt16(7001 + index))

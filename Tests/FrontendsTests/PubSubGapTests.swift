@@ -30,8 +30,8 @@ struct PubSubGapTests {
                 id: $0.id, name: $0.name, address: $0.address,
                 state: MemberState(bootEpoch: bootEpoch($0.id), incarnation: 0, liveness: liveness))
         }
-        test.node.context.gossip = initialGossip[test.node.id]!
-        test.node.context.gossip.restoreMembers(updates, now: test.now.instant)
+        test.node.context.updateGossip { gossip, _ in gossip = initialGossip[test.node.id]! }
+        test.node.context.updateGossip { $0.restoreMembers(updates, now: $1) }
     }
 
     private func subscribe(to channel: String) {

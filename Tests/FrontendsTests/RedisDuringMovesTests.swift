@@ -21,7 +21,7 @@ struct RedisDuringMovesTests {
         let ids = ClusterModeFixture.ids
         draft.replan()
         draft.begin(PartitionMove(source: ids[2], destination: ids[0]), of: Self.partition)
-        cluster.test.node.context.topology = draft.build()
+        cluster.test.node.context.route(by: draft.build())
     }
 
     @Test("the destination of a move does not redirect to a source that may redirect back")

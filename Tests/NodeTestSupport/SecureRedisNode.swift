@@ -34,7 +34,7 @@ final class SecureRedisNode {
         }
         for _ in 0..<100 {
             while !test.effects.isEmpty {
-                let effect = test.node.context.effects.removeFirst()
+                let effect = test.node.effects.removeFirst()
                 if case .reply(.access(let report), _) = effect { return report }
                 if case .reply(.failure(let failure), _) = effect { throw failure }
                 _ = test.search(effect)

@@ -142,10 +142,11 @@ final class TestNode {
 
     /// Records a peer's clock reading, so that the node knows the cluster time.
     func learnTime() {
-        node.context.time.recordReading(
-            ClusterTime.ClockReading(wall: now.wall, clusterTime: now.wall),
-            of: NodeID(high: 2, low: 1),
-            sentAt: now.instant, at: now.instant)
+        let reading = ClusterTime.ClockReading(wall: now.wall, clusterTime: now.wall)
+        node.context.updateTime { time, _ in
+            time.recordReading(
+                reading, of: NodeID(high: 2, low: 1), sentAt: now.instant, at: now.instant)
+        }
     }
 
     /// Steps the wall clock without changing the monotonic clock.
@@ -270,4 +271,12 @@ final class TestRedisClient {
 struct ExpectedSingleReply: Error {
     let command: String
     let text: String
+}
+
+extension NodeContext {
+    /// Routes by the result of `Topology`'s failable initialiser, without adopting it.
+    func route(by topology: Topology?) {
+        guard let topology else { preconditionFailure("the test's topology is invalid") }
+        route(by: topology)
+    }
 }

@@ -35,7 +35,7 @@ extension ThreeNodeCluster {
 
     /// Replaces the topology of the given nodes without notifying their components or peers.
     func install(_ topology: Topology, on indexes: [Int] = [0, 1, 2]) {
-        for index in indexes { nodes[index].node.context.topology = topology }
+        for index in indexes { nodes[index].node.context.route(by: topology) }
     }
 
     /// Stores a value on the given nodes, which must own the key.

@@ -48,8 +48,7 @@ final class ThreeNodeCluster {
                 members: members, owners: $0, settings: settings)
         }
         for test in nodes {
-            test.node.context.topology = topology
-            test.node.context.isSoleOwner = false
+            test.node.context.route(by: topology)
             test.node.context.updatePeers()
             test.node.replica.startHistory(after: HybridTimestamp(rawValue: 0))
             for id in Self.ids where id != test.node.id {

@@ -154,7 +154,7 @@ struct DisposableScenarioTests {
                     simulator.drive(machine.index) { node, _ in
                         // Adopting the topology again keeps the voter from completing the proposal.
                         node.register.adopt(old, node.context)
-                        node.context.votes = votes
+                        node.context.vote(votes)
                     }
                 }
                 simulator.run(until: simulator.now + Simulator.second / 10)

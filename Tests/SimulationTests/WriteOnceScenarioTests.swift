@@ -85,14 +85,16 @@ struct WriteOnceScenarioTests {
         let machine = scenario.simulator.machines[scenario.owners[0]]
         // Make the node trust its own clock, as if it had never synchronised with its peers.
         machine.setClock(ahead: .seconds(3600))
-        machine.process?.node.context.time = ClusterTime(
-            at: MonotonicAndWallTime(
-                instant: Instant(nanoseconds: scenario.simulator.now),
-                wall: scenario.simulator.wall + .seconds(3600)))
-        machine.process?.node.context.isSoleOwner = true
+        machine.process?.node.context.updateTime { time, _ in
+            time = ClusterTime(
+                at: MonotonicAndWallTime(
+                    instant: Instant(nanoseconds: scenario.simulator.now),
+                    wall: scenario.simulator.wall + .seconds(3600)))
+        }
+        machine.process?.node.context.becomeSoleOwner()
         scenario.call(Self.old, at: scenario.owners[0])
         scenario.advance(30)
-        machine.process?.node.context.isSoleOwner = false
+        machine.process?.node.context.endSoleOwnership()
         for owner in scenario.owners { #expect(scenario.version(owner) == nil) }
         scenario.call(Self.new, at: scenario.owners[1])
         scenario.advance(3_000)

@@ -72,7 +72,7 @@ final class ClientEventLoop: @unchecked Sendable {
     var refreshNotBefore = Instant.start
     /// Assigns versions to client-coordinated writes. The origin is random, so that it is never
     /// reused (rule V2).
-    @safe var clock = VersionClock(origin: .random(in: .min ... .max))
+    @safe let clock = VersionClock(origin: .random(in: .min ... .max))
     /// The latest wall time reported by a node, and when it arrived. TTLs are measured in cluster
     /// time.
     @safe private var lastClockReading: (time: GrepvineTime, at: Instant)?

@@ -1,6 +1,6 @@
 /// A node's hybrid logical clock. Each version that it generates is at least the wall-clock time
 /// and above every timestamp that it has generated or observed (rule V1).
-package struct VersionClock: Sendable {
+package final class VersionClock {
     package private(set) var origin: UInt64
     private var last = HybridTimestamp(rawValue: 0)
     /// Number of timestamps rejected for being too far in the future (rule V3).
@@ -19,10 +19,10 @@ package struct VersionClock: Sendable {
 
     /// Sets the writer ID for all later versions, after the running node was given a new boot epoch
     /// (rule V2).
-    package mutating func update(origin: UInt64) { self.origin = origin & ~1 }
+    package func update(origin: UInt64) { self.origin = origin & ~1 }
 
     /// Returns a version above all that this clock has generated or observed.
-    package mutating func next(at wall: GrepvineTime) -> GrepvineVersion {
+    package func next(at wall: GrepvineTime) -> GrepvineVersion {
         let previous = last
         last = max(HybridTimestamp(wall), HybridTimestamp(rawValue: last.rawValue + 1))
         invariant(last > previous, rule: "V1", "the timestamp \(last) follows \(previous)")
@@ -32,20 +32,20 @@ package struct VersionClock: Sendable {
 
     /// Returns a new Paxos ballot, which is also the version that the atomic command will write
     /// (rule C2).
-    package mutating func nextBallot(at wall: GrepvineTime) -> GrepvineVersion {
+    package func nextBallot(at wall: GrepvineTime) -> GrepvineVersion {
         GrepvineVersion(clock: next(at: wall).clock, origin: origin | 1)
     }
 
     /// Advances to a peer's timestamp without the tolerance check, at startup. Existing timestamps
     /// can be far ahead of the current time if all clocks once ran fast.
-    package mutating func advance(_ clock: HybridTimestamp) {
+    package func advance(_ clock: HybridTimestamp) {
         // The limit is after the year 6000, and leaves room for increments.
         last = max(last, min(clock, HybridTimestamp(rawValue: 1 << 63)))
     }
 
     /// Advances the clock to a timestamp from a message. Returns false, leaving the clock
     /// unchanged, if the timestamp is too far in the future.
-    package mutating func observe(_ clock: HybridTimestamp, at wall: GrepvineTime) -> Bool {
+    package func observe(_ clock: HybridTimestamp, at wall: GrepvineTime) -> Bool {
         guard clock > last else { return true }
         guard clock.wall - max(wall, last.wall) <= Self.tolerance else {
             rejectedCount += 1

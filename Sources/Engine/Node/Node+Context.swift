@@ -14,7 +14,7 @@ extension Node {
     /// The time of the latest event.
     package var now: MonotonicAndWallTime {
         get { context.now }
-        set { context.now = newValue }
+        set { context.advance(to: newValue) }
     }
 
     package var gossip: Membership { context.gossip }
@@ -32,13 +32,16 @@ extension Node {
 
     package var effects: [NodeEffect] {
         get { context.effects }
-        _modify { yield &context.effects }
+        set {
+            var effects = newValue
+            context.swapEffects(with: &effects)
+        }
     }
 
     /// Converts the machine's clock readings to cluster time and advances the node to it. The
     /// runtime calls this once per event-loop iteration and passes the result with every event.
     package func advanceClock(_ raw: MonotonicAndWallTime) -> MonotonicAndWallTime {
-        let now = context.time.corrected(raw)
+        let now = context.correct(raw)
         replica.advance(to: now, context)
         return context.now
     }

@@ -25,7 +25,7 @@ extension Node {
     /// memory usage.
     package var health: NodeHealth {
         var health = NodeHealth(context, replica)
-        (health.recentReads, health.warning) = (recentReads, context.distance.warning)
+        (health.recentReads, health.warning) = (recentReads, context.peers.distance.warning)
         let behind = replica.partitions.behindCount
         let condition =
             notReadyReason.map { "not ready: \($0)" } ?? problem

@@ -135,8 +135,7 @@ package final class Node {
             configuration: configuration.gossip, seeds: configuration.seeds,
             seed: generator.next(), isEncrypted: configuration.gossipEncryption.encrypts)
         context = NodeContext(
-            configuration: configuration, id: state.id, bootEpoch: state.bootEpoch, gossip: gossip,
-            firstID: firstID, now: now)
+            configuration: configuration, state: state, gossip: gossip, firstID: firstID, now: now)
         replica = LocalReplica(store: store, log: segmentLog, timeouts: timeouts)
         started = now.instant
         writes = WritePath(firstID: firstID)
@@ -151,9 +150,6 @@ package final class Node {
         gossipFilter = GossipFilter(
             configuration.gossipEncryption, senders: configuration.gossip.maxMembers)
         keyring.ring = configuration.keyring
-        context.configuration = applied
-        context.votes = state.votes
-        context.topologyVerifiedAt = state.isTopologyVerified ? .start : nil
         var persisted = persisted
         if configuration.startsInRecovery, let topology = state.topology {
             context.distrust(&persisted, in: topology)
@@ -257,22 +253,10 @@ package final class Node {
             || transactions.hasReady
     }
 
-    /// Delivers the queued internal events depth-first: all events caused by one are handled before
-    /// the next.
-    ///
-    /// - Parameter start: Index of the first event to deliver. Earlier events belong to an
-    ///   enclosing call.
-    func dispatchEvents(from start: Int = 0) {
-        guard start < context.events.count else { return }
-        var next = start
-        while next < context.events.count {
-            let event = context.events[next]
-            next += 1
-            let queued = context.events.count
-            dispatch(event)
-            if context.events.count > queued { dispatchEvents(from: queued) }
-        }
-        context.events.removeLast(context.events.count - start)
+    /// Delivers the events that the components have emitted. No component may be running.
+    @inline(__always)
+    func dispatchEvents() {
+        if context.hasNewEvents { context.deliverEvents { dispatch($0) } }
     }
 
     private func dispatch(_ event: ComponentEvent) {
@@ -432,8 +416,7 @@ extension Node {
 
     func wake() {
         if nextMaintenance != .start, nextMaintenance <= context.now.instant {
-            let now = context.now.instant
-            context.gossip.recordSchedulingDelay(now - nextMaintenance, now: now)
+            context.updateGossip { $0.recordSchedulingDelay($1 - nextMaintenance, now: $1) }
         }
         if context.gossip.nextWake <= context.now.instant {
             stepGossip { $0.wake(now: $1, into: &$2) }
@@ -472,7 +455,7 @@ extension Node {
     private func tick() {
         nextMaintenance = context.now.instant + .milliseconds(100)
         replica.beginMaintenance(context)
-        context.reportReads()
+        context.readReports.send(context)
         replica.requestRoom(context)
         replica.compress(after: nil, context)
         replica.persistProgress(context)
@@ -617,7 +600,6 @@ extension Node {
         keyring.linkUp(peer, context)
         pubSub.sendStatus(to: peer, context)
         jobs.linkUp(peer, context)
-        context.gossip.linkChanged(to: peer, isUp: true, now: context.now.instant)
         formation.linkUp(peer, context)
         guard context.topology != nil else { return }
         recovery.resume(context, replica)
@@ -679,8 +661,7 @@ extension Node {
     /// Runs one step of the membership state machine and applies its effects.
     func stepGossip(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
         var effects: [GossipEffect] = []
-        context.gossip.maxBootEpoch = context.maxBootEpoch
-        step(&context.gossip, context.now.instant, &effects)
+        context.updateGossip { step(&$0, $1, &effects) }
         var changed = false
         for effect in effects {
             switch effect {
@@ -692,7 +673,9 @@ extension Node {
             case .rejected(let rejection): gossipFilter.log(rejection, context)
             case .bootEpochBehind(let known):
                 guard known >= context.bootEpoch else { break }
-                context.raiseBootEpoch(above: known)
+                context.adopt(bootEpoch: known + 1)
+                context.log(
+                    .warning, "boot-epoch-raised", ["boot_epoch": .count(Int(clamping: known + 1))])
                 guard context.topology != nil else { break }
                 register.forgetVotes(context)
                 recovery.start(context, replica)
@@ -738,7 +721,7 @@ extension Node {
         if let topology = stored ?? formation.formAlone(context) { adopt(topology) }
         if context.topology == nil {
             // A node that has left a cluster starts as a new one.
-            (context.votes, context.topologyVerifiedAt) = (nil, nil)
+            context.forgetVotes()
             context.timers.add(.formation, due: context.now.instant)
         }
         stepGossip { $0.start(now: $1, into: &$2) }
@@ -817,12 +800,15 @@ extension Node {
     package func rejoining(through addresses: [GrepvineAddress]) -> Node {
         let seeds = configuration.seeds
         let added = addresses.prefix(3).filter { !seeds.contains($0) }
-        context.configuration.seeds += added
-        // If that cluster disappears, a node without seeds of its own continues alone.
-        if seeds.isEmpty { context.configuration.expectedNodes = 1 }
+        context.reconfigure {
+            $0.seeds += added
+            // If that cluster disappears, a node without seeds of its own continues alone.
+            if seeds.isEmpty { $0.expectedNodes = 1 }
+        }
         (access, tracker) = (AccessControl(), KeyTracker())
         let next = restarting(as: PersistedNodeState(id: id, bootEpoch: context.bootEpoch + 1))
-        (next.context.configuration.seeds, next.formation.temporarySeeds) = (seeds, added)
+        next.context.reconfigure { $0.seeds = seeds }
+        next.formation.temporarySeeds = added
         if splitBrain.problem != nil, let abandoned = topology?.clusterID {
             next.formation.abandonedCluster = (abandoned, context.now.instant + .seconds(30))
         }
@@ -844,7 +830,7 @@ extension Node {
             now: context.now, segmentLog: replica.store.segmentLog)
         next.replica.inheritFiles(retired)
         (next.access, next.tracker, next.pubSub) = (access, tracker, pubSub)
-        next.context.effects = context.effects + next.context.effects
+        next.effects = effects + next.effects
         (next.context.metrics, next.gossipFilter) = (context.metrics, gossipFilter)
         next.context.slice.clock = context.slice.clock
         next.pubSub.resume(next.context)
@@ -900,9 +886,7 @@ extension Node {
 
     /// Periodic work for moves and for changes of the topology.
     private func tickRebalancing() {
-        rebalancer.measureLoad(lastServed: antiEntropy.lastServed, context)
-        context.isRebalancingUnderLoad =
-            topology?.plan != nil && recovery.moves.pacer.isUnderLoad(context)
+        context.measureLoad(lastServed: antiEntropy.lastServed)
         register.tick(context)
         rebalancer.tick(context)
         replica.partitions.lease.update(context)
@@ -912,7 +896,7 @@ extension Node {
         dispatchEvents()
         stepRebalance()
         dispatchEvents()
-        if context.mayBecomeSoleOwner(replica), !hasRequestsInFlight { context.isSoleOwner = true }
+        if context.mayBecomeSoleOwner(replica), !hasRequestsInFlight { context.becomeSoleOwner() }
         let mayShutDown = rebalancer.mayShutDown(hasGreps: !greps.streams.isEmpty, context)
         guard mayShutDown, replica.moves.dropCount == 0, let members = topology?.members else {
             return

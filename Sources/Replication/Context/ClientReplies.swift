@@ -4,7 +4,7 @@ import GrepvineStorage
 
 /// Replies to clients that the runtime has not yet taken, and the state that keeps each
 /// connection's requests on the same key in order.
-package struct ClientReplies: ~Copyable {
+package final class ClientReplies {
     /// Replies to fast-path reads and SETs.
     package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
@@ -32,22 +32,22 @@ package struct ClientReplies: ~Copyable {
         (hasEffects ? valueBytes : 0) + fastPath.bytes
     }
 
-    mutating func add(_ response: Response, to id: RequestID, in effects: inout [NodeEffect]) {
+    func add(_ response: Response, to id: RequestID, _ context: NodeContext) {
         if id.keyOrderTicket != 0, !holds.hold(id, after: response) {
             order.complete(id.keyOrderTicket, after: response)
         }
         var id = id
         id.keyOrderTicket = 0
-        if effects.isEmpty { valueBytes = 0 }
+        if context.effects.isEmpty { valueBytes = 0 }
         let size = response.footprint
         endReservation(of: id, replySize: size)
         guard id.origin == .client else { return components.add(response, to: id) }
         valueBytes += size ?? 0
-        effects.append(.reply(response, id))
+        context.perform(.reply(response, id))
     }
 
     /// Adds a fast-path reply without a value: a successful SET, or a read of a missing key.
-    mutating func add(
+    func add(
         fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: GrepvineVersion = .zero
     ) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
@@ -57,7 +57,7 @@ package struct ClientReplies: ~Copyable {
     }
 
     /// Adds the fast-path reply to a read that found a value.
-    mutating func add(_ record: RecordView, to id: RequestID) {
+    func add(_ record: RecordView, to id: RequestID) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: .zero) }
         endReservation(of: id, replySize: record.valueLength)
         fastPath.append(record, to: id)
@@ -65,7 +65,7 @@ package struct ClientReplies: ~Copyable {
 
     /// Releases the memory that is reserved for the reply to a request, if any.
     @inline(__always)
-    package mutating func endReservation(of id: RequestID, replySize: Int?) {
+    package func endReservation(of id: RequestID, replySize: Int?) {
         guard sizes.expectsReplies else { return }
         sizes.record(replySize, for: MemoryHolder(.reads, id))
         budget.release(MemoryHolder(.reads, id))
@@ -83,7 +83,7 @@ extension NodeContext {
         if !replies.attempts.isEmpty, replies.attempts.remove(id) != nil {
             return emit(.attemptFinished(id, response))
         }
-        replies.add(response, to: id, in: &effects)
+        replies.add(response, to: id, self)
     }
 
     /// Holds back the reply to a write until the key's local quorum has its version, because a

@@ -89,7 +89,7 @@ extension NodeContext {
     /// the replies of even the nearest peer can take longer than the periodic measurements.
     package var quorumRoundTrip: Duration {
         let nearest = peers.all.filter(\.isReachable).compactMap(\.health.latency).min()
-        let roundTrip = max(nearest ?? .zero, distance.roundTrip ?? .zero)
+        let roundTrip = max(nearest ?? .zero, peers.distance.roundTrip ?? .zero)
         return min(max(.milliseconds(1), roundTrip), .milliseconds(100))
     }
 
@@ -291,7 +291,7 @@ extension NodeContext {
         _ replica: LocalReplica
     ) -> Int {
         guard owner != id else {
-            return (distance.isDistant ? 1 : 0)
+            return (peers.distance.isDistant ? 1 : 0)
                 + (replica.partitions.countsForQuorum(partition) ? 0 : 2)
         }
         guard let peer = peers.position(of: owner) else { return 4 }

@@ -7,77 +7,76 @@ import GrepvineStorage
 /// State shared by a node's components: identity, clocks, peers, timers and pending output.
 ///
 /// A component gets the context with every call, and the `LocalReplica` if it needs the node's
-/// data. It notifies other components through `events`.
+/// data. It notifies other components through `emit`.
+///
+/// A field is an object that guards its own state, or changes only through a method of this file.
+/// The exception is `metrics`, whose counters have no invariant and are copied as snapshots.
 package final class NodeContext {
     // Identity.
     /// The configuration in effect, in which the cluster settings have replaced `flags`.
-    package var configuration: NodeConfiguration
+    package private(set) var configuration: NodeConfiguration
     package let flags: NodeFlags
     package let id: NodeID
     /// Identifies this boot of the node; increases with every start (rule S1).
-    package var bootEpoch: UInt64
+    package private(set) var bootEpoch: UInt64
 
     // Time.
     /// The time of the event that is being handled.
-    package var now: MonotonicAndWallTime
-    package var clock: VersionClock
+    package private(set) var now: MonotonicAndWallTime
+    package let clock: VersionClock
     /// The wall time that the members agree on.
-    package var time: ClusterTime
-    package var timers: Timers
-    package var slice = TimeSlice()
+    package private(set) var time: ClusterTime
+    package let timers: Timers
+    package let slice = TimeSlice()
     /// Caches `operationDeadline`, because adding a `Duration` is expensive relative to the rest of
     /// a request.
     private var cachedDeadline = (of: Instant.distantFuture, end: Instant.distantFuture)
     let retryNanoseconds: Int64
 
     // The cluster.
-    package var topology: Topology? { didSet { rebuildRoutes() } }
+    package private(set) var topology: Topology?
     package private(set) var routes = PartitionOwnerLookup()
     /// The topology's epoch and the fewest owners of any partition; 0 without a topology.
     package private(set) var epoch: UInt64 = 0
     private(set) var minOwnerCount = 0
     /// Whether this node is the cluster's only member and so serves every request locally.
-    package var isSoleOwner = false
-    /// Whether clients have read or written recently, so that background transfers must yield.
-    package var isServingClients = false
-    /// Whether partitions are moving while this node or one of its sources serves clients.
-    package var isRebalancingUnderLoad = false
+    package private(set) var isSoleOwner = false
     /// This node's votes on the next topology; nil if it may have lost them in a restart.
-    package var votes: RegisterVotes?
+    package private(set) var votes: RegisterVotes?
     /// Since when the node is known to have adopted every epoch that a previous boot had adopted
     /// (rule M4); nil until then.
-    package var topologyVerifiedAt: Instant?
-    package var gossip: Membership
-    package var peers = PeerTable()
-    /// How far this node is from a majority of the members.
-    package var distance = MajorityDistance()
-    var progress = ProgressMarkers()
+    package private(set) var topologyVerifiedAt: Instant?
+    package private(set) var gossip: Membership
+    package let peers = PeerTable()
+    let progress = ProgressMarkers()
     /// The limit on values that this node writes or stores for other members' clients; see
     /// `SettingsComparison.maxValueSize`.
-    var clusterMaxValueSize: Int
+    private(set) var clusterMaxValueSize: Int
     /// The lifetimes and schemas by key prefix, compiled from the cluster settings.
-    package internal(set) var prefixRules = PrefixRules()
-    /// The latest connection attempt by a node of another cluster that has the same name.
-    var lastForeignHello: (node: String, at: Instant)?
+    package private(set) var prefixRules = PrefixRules()
 
     // Output.
     /// Effects waiting for the runtime to perform them.
-    package var effects: [NodeEffect] = []
-    package var replies: ClientReplies
-    /// Notifications between components, until `Node.dispatchEvents` delivers them.
-    package var events: [ComponentEvent] = []
-    package var metrics = NodeMetrics()
-    package var hotKeys: HotKeySketch
-    var readReports = ReadReportBuffer()
-    /// Rate limits for warnings that clients or peers can cause repeatedly.
-    var warnings = LogLimiter<String>()
-    private var peerWarnings = LogLimiter<PeerWarningKey>(interval: .seconds(60))
+    package private(set) var effects: [NodeEffect] = []
+    package let replies: ClientReplies
+    package let readReports = ReadReportBuffer()
+    /// Notifications between components. Those before `firstNewEvent` are being delivered.
+    private var events: [ComponentEvent] = []
+    private var firstNewEvent = 0
 
-    // Tracing.
+    // Observation.
+    package var metrics = NodeMetrics()
+    /// Whether clients have read or written recently, so that background transfers must yield.
+    package private(set) var isServingClients = false
+    private var lastServedCount: UInt64 = 0
+    package let hotKeys: HotKeySketch
+    /// Rate limits for warnings that clients or peers can cause repeatedly.
+    private var warnings = LogLimiter<String>()
+    private var peerWarnings = LogLimiter<PeerWarningKey>(interval: .seconds(60))
     package let spans = SpanRecorder()
-    package var sampler = TraceSampler()
+    package let sampler = TraceSampler()
     /// The span to which new frames and log lines belong; nil between events. See `enter`.
-    package var currentSpan: OpenSpan?
+    package private(set) var currentSpan: OpenSpan?
 
     /// The interpreter of this node's scripts; nil if scripting is off.
     package let scriptEngine: (any ScriptEngine)?
@@ -87,16 +86,18 @@ package final class NodeContext {
     /// - Parameter firstID: A random start for request IDs, so that a reply meant for a previous
     ///   boot matches no request.
     package init(
-        configuration: NodeConfiguration, id: NodeID, bootEpoch: UInt64,
-        gossip: consuming Membership, firstID: UInt64, now: MonotonicAndWallTime
+        configuration: NodeConfiguration, state: PersistedNodeState, gossip: consuming Membership,
+        firstID: UInt64, now: MonotonicAndWallTime
     ) {
-        self.configuration = configuration
+        self.configuration = configuration.applying(state.topology?.settings)
         flags = NodeFlags(configuration)
-        self.id = id
-        self.bootEpoch = bootEpoch
+        id = state.id
+        bootEpoch = state.bootEpoch
+        votes = state.votes
+        topologyVerifiedAt = state.isTopologyVerified ? .start : nil
         self.now = now
         self.gossip = gossip
-        clock = VersionClock(origin: Self.origin(id, bootEpoch))
+        clock = VersionClock(origin: Self.origin(state.id, state.bootEpoch))
         time = ClusterTime(at: now)
         timers = Timers(now: now.instant)
         lastID = firstID
@@ -118,12 +119,6 @@ package final class NodeContext {
         hotKeys.record(key)
     }
 
-    /// Notifies the other components, once the current call has returned to the node.
-    package func emit(_ event: ComponentEvent) { events.append(event) }
-
-    /// Asks the runtime to perform an effect.
-    package func perform(_ effect: NodeEffect) { effects.append(effect) }
-
     /// Schedules a timer to fire after `delay`.
     package func schedule(_ event: TimerEvent, after delay: Duration) {
         timers.add(event, after: delay, now: now.instant)
@@ -136,12 +131,6 @@ package final class NodeContext {
     }
 
     package var timeouts: NodeTimeouts { configuration.timeouts }
-
-    /// Rebuilds `routes`. Must be called whenever the topology or the peer table changes.
-    func rebuildRoutes() {
-        routes = topology.map { PartitionOwnerLookup($0, own: id, peers) } ?? PartitionOwnerLookup()
-        (epoch, minOwnerCount) = (topology?.epoch ?? 0, topology?.ownersPerPartition ?? 0)
-    }
 
     /// Whether the partition has a single owner, whose reply satisfies every consistency level.
     func isUnreplicated(_ partition: Partition) -> Bool { routes.ownerCount(of: partition) == 1 }
@@ -210,9 +199,10 @@ package final class NodeContext {
 
     /// Logs a warning, rate-limited by event name because clients can trigger it at will.
     package func warn(_ name: String, _ fields: KeyValuePairs<String, LogValue>) {
-        guard warnings.admit(name, now: now.instant) != nil else { return }
-        log(.warning, name, fields)
+        if admitWarning(name) { log(.warning, name, fields) }
     }
+
+    func admitWarning(_ name: String) -> Bool { warnings.admit(name, now: now.instant) != nil }
 
     /// Logs a rate-limited warning about a peer, with the number of occurrences suppressed since
     /// the last one.
@@ -225,6 +215,165 @@ package final class NodeContext {
         }
         perform(.log(event))
     }
+}
+
+/// Effects for the runtime, and events for the other components.
+extension NodeContext {
+    /// Asks the runtime to perform an effect.
+    package func perform(_ effect: NodeEffect) { effects.append(effect) }
+
+    /// Hands the pending effects to the runtime, in exchange for a buffer for the next ones.
+    package func swapEffects(with buffer: inout [NodeEffect]) { swap(&effects, &buffer) }
+
+    /// Notifies the other components, once the current call has returned to the node.
+    package func emit(_ event: ComponentEvent) { events.append(event) }
+
+    /// Whether any event is waiting or being delivered.
+    package var hasEvents: Bool { !events.isEmpty }
+
+    /// Whether `deliverEvents` has anything to deliver.
+    package var hasNewEvents: Bool { events.count > firstNewEvent }
+
+    /// Delivers the new events depth-first: all events caused by one precede the next. Inside
+    /// `deliver`, only the events that it has caused are new.
+    package func deliverEvents(to deliver: (ComponentEvent) -> Void) {
+        let new = firstNewEvent..<events.count
+        firstNewEvent = new.upperBound
+        for index in new {
+            let event = events[index]
+            deliver(event)
+            if hasNewEvents { deliverEvents(to: deliver) }
+        }
+        events.removeLast(new.count)
+        firstNewEvent = new.lowerBound
+    }
+
+    /// Ends the batch frames, because a frame has only one context.
+    @inline(never)
+    func switchSpan(to span: OpenSpan?) -> OpenSpan? {
+        spans.now = now.instant
+        for peer in peers.all {
+            peer.outbox.closeFrame()
+            peer.outbox.tracer = span.map {
+                FrameTracer(
+                    span: $0, recorder: spans, peer: peer.id, name: peer.name,
+                    address: peer.address, timeout: timeouts.operation)
+            }
+        }
+        defer { currentSpan = span }
+        return currentSpan
+    }
+}
+
+/// Changes of the time, the load and the boot epoch.
+extension NodeContext {
+    /// Sets the time of the next event. Only its wall time may be earlier than before.
+    package func advance(to next: MonotonicAndWallTime) {
+        costlyInvariant(
+            next.instant >= now.instant, "time goes back from \(now.instant) to \(next.instant)")
+        now = next
+    }
+
+    /// Passes the machine's clock readings to `time`, and returns them in cluster time.
+    package func correct(_ raw: MonotonicAndWallTime) -> MonotonicAndWallTime {
+        time.corrected(raw)
+    }
+
+    func updateTime(_ change: (inout ClusterTime, _ now: Instant) -> Void) {
+        change(&time, now.instant)
+    }
+
+    /// Calls the membership protocol, with the current time and bound on boot epochs.
+    package func updateGossip(_ change: (inout Membership, _ now: Instant) -> Void) {
+        gossip.maxBootEpoch = maxBootEpoch
+        change(&gossip, now.instant)
+    }
+
+    /// Updates `isServingClients`. `lastServed` is when this node last served as a replica.
+    package func measureLoad(lastServed: Instant?) {
+        let served =
+            metrics.reads.hits &+ metrics.reads.misses &+ metrics.writes &+ metrics.atomicCommands
+        isServingClients =
+            served != lastServedCount
+            || lastServed.map { now.instant - $0 < .milliseconds(200) } ?? false
+        lastServedCount = served
+    }
+
+    /// Continues under another boot epoch (rule S1), and so under another origin (rule V2).
+    package func adopt(bootEpoch new: UInt64) {
+        bootEpoch = new
+        clock.update(origin: Self.origin(id, new))
+        persist()
+        updateGossip { $0.adopt(bootEpoch: new, now: $1) }
+    }
+}
+
+/// Changes of the topology, and of the state that depends on it.
+extension NodeContext {
+    /// Switches to a newer topology, and persists it together with empty votes on the next one.
+    func adopt(_ new: Topology) {
+        let isFirst = topology == nil
+        invariant(isFirst || new.epoch > epoch, rule: "P4", "epoch \(new.epoch) follows \(epoch)")
+        // A cluster that shrinks to one member changes this later; see `mayBecomeSoleOwner`.
+        if isFirst { isSoleOwner = true }
+        route(by: new)
+        if !isFirst {
+            if votes != nil { votes = RegisterVotes() }
+        } else if new.member(id)?.bootEpoch == bootEpoch || new.members.count == 1 {
+            (votes, topologyVerifiedAt) = (votes ?? RegisterVotes(), .start)
+        }
+        time.members = new.members.count { $0.state != .joining }
+        time.evaluate(at: now.instant)
+        persist()
+    }
+
+    /// Sends requests to the owners that the topology names.
+    func route(by new: Topology) {
+        (topology, epoch, minOwnerCount) = (new, new.epoch, new.ownersPerPartition)
+        if new.members.count > 1 { isSoleOwner = false }
+        rebuildRoutes()
+    }
+
+    /// Must be called whenever the peer table changes, because `routes` has positions in it.
+    func rebuildRoutes() {
+        if let topology { routes = PartitionOwnerLookup(topology, own: id, peers) }
+    }
+
+    /// Records this node's votes on the next topology, and persists them before any reply.
+    func vote(_ new: RegisterVotes?) {
+        guard new != votes else { return }
+        votes = new
+        persist()
+    }
+
+    /// Stops voting and trusting the topology, because a previous boot may have gone further.
+    package func forgetVotes() { (votes, topologyVerifiedAt) = (nil, nil) }
+
+    /// Records that the topology is at least as new as that of any previous boot (rule M4).
+    func markTopologyVerified() {
+        guard topologyVerifiedAt == nil else { return }
+        topologyVerifiedAt = now.instant
+        persist()
+        emit(.topologyVerified)
+    }
+
+    /// Whether this node is the only member, and no key has a promise, which a sole owner's writes
+    /// would bypass.
+    package func mayBecomeSoleOwner(_ replica: LocalReplica) -> Bool {
+        guard !isSoleOwner, replica.promises.isEmpty else { return false }
+        return topology?.members.map(\.id) == [id] && !peers.all.contains(where: \.isConnected)
+    }
+
+    /// Lets the node bypass quorums and promises. No request may be in flight.
+    package func becomeSoleOwner() { isSoleOwner = true }
+
+    /// Makes a single node respect promises, so that a transaction can span several turns.
+    func suspendSoleOwnership(_ replica: LocalReplica) {
+        endSoleOwnership()
+        if !replica.store.hasVersionHistory { replica.startHistory(after: clock.latest) }
+    }
+
+    func endSoleOwnership() { isSoleOwner = false }
 }
 
 extension MonotonicAndWallTime {
@@ -516,11 +665,8 @@ extension NodeContext {
         of new: Topology, after old: Topology?, _ replica: LocalReplica
     ) {
         guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
-        prefixRules = PrefixRules(new.settings)
         let eviction = limits.eviction
-        configuration = configuration.applying(new.settings)
-        clusterMaxValueSize =
-            SettingsComparison(self)?.maxValueSize ?? limits.maxValueSize
+        apply(new.settings)
         if limits.eviction != eviction { replica.beginMaintenance(self) }
         if old != nil {
             let version = Int(clamping: new.settings.version)
@@ -531,6 +677,20 @@ extension NodeContext {
             log(.warning, "settings-differ", ["hint": .text(warning)])
         }
     }
+
+    func apply(_ settings: ClusterSettings) {
+        prefixRules = PrefixRules(settings)
+        configuration = configuration.applying(settings)
+        apply(SettingsComparison(self))
+    }
+
+    /// Applies the members' common limit on values, or this node's own if that is unknown.
+    func apply(_ comparison: SettingsComparison?) {
+        clusterMaxValueSize = comparison?.maxValueSize ?? limits.maxValueSize
+    }
+
+    /// Changes settings that are read on each use. Cluster settings change through the topology.
+    package func reconfigure(_ change: (inout NodeConfiguration) -> Void) { change(&configuration) }
 
     /// The flags that a member has reported; nil if it has not.
     package func flagValues(of member: NodeID) -> [String: String]? {

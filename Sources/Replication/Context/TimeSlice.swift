@@ -1,7 +1,7 @@
 /// The time for which the event loop may start slow work before it polls again
 /// (docs/design/node.md). Times are in nanoseconds, because arithmetic on a `Duration` is too slow
 /// here.
-package struct TimeSlice {
+package final class TimeSlice {
     package static let length: Int64 = 5_000_000
     /// The size in bytes up to which a command or a value is quick to process.
     package static let quickSize = 4 << 10
@@ -16,11 +16,11 @@ package struct TimeSlice {
     package var remaining: Int64 { end - clock() }
     package var isOver: Bool { clock() >= end }
 
-    package mutating func begin() { end = clock() + Self.length }
-    package mutating func finish() { end = 0 }
+    package func begin() { end = clock() + Self.length }
+    package func finish() { end = 0 }
 
     /// Counts the evaluation of a value now, because it cannot be put off once it has been read.
-    package mutating func charge(bytes: Int) { end -= 4 * Int64(bytes) }
+    package func charge(bytes: Int) { end -= 4 * Int64(bytes) }
 }
 
 extension NodeContext {

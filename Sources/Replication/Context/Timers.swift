@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// The pending timers of all components of a node.
-package struct Timers {
+package final class Timers {
     private var coarse: TimerWheel<TimerEvent>
     /// Wheel with 1 ms ticks, for short delays that the 10 ms ticks of `coarse` would inflate.
     private var fine: TimerWheel<TimerEvent>
@@ -16,12 +16,12 @@ package struct Timers {
         min(coarse.nextDeadline ?? .distantFuture, fine.nextDeadline ?? .distantFuture)
     }
 
-    package mutating func add(_ event: TimerEvent, due: Instant) {
+    package func add(_ event: TimerEvent, due: Instant) {
         coarse.add(event, deadline: due)
     }
 
     /// Adds a timer, with millisecond resolution if the delay is shorter than a second.
-    mutating func add(_ event: TimerEvent, after delay: Duration, now: Instant) {
+    func add(_ event: TimerEvent, after delay: Duration, now: Instant) {
         if delay < .seconds(1) {
             fine.add(event, deadline: now + delay)
         } else {
@@ -29,7 +29,7 @@ package struct Timers {
         }
     }
 
-    package mutating func takeDue(at now: Instant) -> [TimerEvent] {
+    package func takeDue(at now: Instant) -> [TimerEvent] {
         fine.popExpired(until: now) + coarse.popExpired(until: now)
     }
 }

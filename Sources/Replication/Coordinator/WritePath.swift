@@ -119,7 +119,7 @@ package struct WritePath: ~Copyable {
             write.coordinator.isWeak || owners.count(where: context.isReachable) * 2 > owners.count,
             rule: "W5", "a write at \(level) starts, although no majority of \(owners) is reachable"
         )
-        context.reportReads(beforeWriting: write.record.count)
+        context.readReports.send(beforeWriting: write.record.count, context)
         guard generalPath.hasCapacity(for: write.record.count, context.limits) else {
             context.metrics.overloaded += 1
             return finish(write, with: .failed(context.tooManyPending(owners, level)), context)
@@ -798,7 +798,7 @@ extension WritePath {
                 expiry: expiry(ttl, of: source.version, context),
                 contentType: source.contentType, partition: source.partition, value: source.value)
         }
-        context.reportReads(beforeWriting: source.size)
+        context.readReports.send(beforeWriting: source.size, context)
         let id = fastPath.nextID
         var write = PendingFastWrite(
             request, source.version, hash, startedAt: context.now.instant, deadline: end,

@@ -7,7 +7,7 @@ import GrepvineTransport
 ///
 /// Only writes make an owner evict, so a report is due after a number of written bytes, and needs
 /// no timer besides the node's tick.
-struct ReadReportBuffer {
+package final class ReadReportBuffer {
     /// Items in the format of a `versionBatch` frame, with the partition in place of a request ID.
     private var items: [UInt8] = []
     /// A direct-mapped table of the keys in `items`: a hash, with a count in its lowest two bits.
@@ -23,7 +23,7 @@ struct ReadReportBuffer {
     var isEmpty: Bool { items.isEmpty }
 
     /// Adds a read, and returns whether the report is due.
-    mutating func recordRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Bool {
+    func recordRead(of key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Bool {
         if filter.isEmpty { filter.append(contentsOf: repeatElement(0, count: Self.filterSize)) }
         let index = Int(hash.bits >> 32) % Self.filterSize
         let tag = UInt32(truncatingIfNeeded: hash.bits) & ~Self.maxCount
@@ -37,13 +37,13 @@ struct ReadReportBuffer {
     }
 
     /// Counts a write, and returns whether the report is due.
-    mutating func recordWrite(of bytes: Int, memoryLimit: Int?) -> Bool {
+    func recordWrite(of bytes: Int, memoryLimit: Int?) -> Bool {
         writtenBytes += bytes
         return writtenBytes >= min((memoryLimit ?? .max) / 256, 256 << 10)
     }
 
     /// Empties the buffer, and returns the report for each member, in the topology's order.
-    mutating func takeReports(from sender: NodeID, in topology: Topology) -> [[UInt8]] {
+    func takeReports(from sender: NodeID, in topology: Topology) -> [[UInt8]] {
         var reports = [[UInt8]](repeating: [], count: topology.members.count)
         let own = topology.members.firstIndex { $0.id == sender }
         items.withUnsafeBytes { bytes in
@@ -62,27 +62,24 @@ struct ReadReportBuffer {
         writtenBytes = 0
         return reports
     }
-}
 
-extension NodeContext {
-    /// Sends the read reports if they are due before a write that this node coordinates or stores.
+    /// Sends the reports if they are due before a write that this node coordinates or stores.
     @inline(__always)
-    func reportReads(beforeWriting bytes: Int) {
-        guard !readReports.isEmpty,
-            readReports.recordWrite(of: bytes, memoryLimit: configuration.limits.maxMemory)
+    func send(beforeWriting bytes: Int, _ context: NodeContext) {
+        guard !isEmpty, recordWrite(of: bytes, memoryLimit: context.configuration.limits.maxMemory)
         else { return }
-        reportReads()
+        send(context)
     }
 
-    /// Sends the read reports, best effort.
+    /// Sends the reports, best effort.
     @inline(never)
-    package func reportReads() {
-        guard !readReports.isEmpty, let topology else { return }
-        let reports = readReports.takeReports(from: id, in: topology)
-        guard !configuration.plantedBugs.contains(.unreportedReads) else { return }
+    package func send(_ context: NodeContext) {
+        guard !isEmpty, let topology = context.topology else { return }
+        let reports = takeReports(from: context.id, in: topology)
+        guard !context.configuration.plantedBugs.contains(.unreportedReads) else { return }
         for (member, report) in zip(topology.members, reports)
-        where !report.isEmpty && isReachable(member.id) {
-            _ = send(.readReport, 0, report, to: member.id)
+        where !report.isEmpty && context.isReachable(member.id) {
+            _ = context.send(.readReport, 0, report, to: member.id)
         }
     }
 }
@@ -101,7 +98,7 @@ extension LocalReplica {
         guard context.evicts else { return }
         _ = store.read(key, hash)
         guard !context.isSoleOwner, context.readReports.recordRead(of: key, hash) else { return }
-        context.reportReads()
+        context.readReports.send(context)
     }
 
     /// Counts a client's read if it has found a value. A collection's root stands for its chunks.

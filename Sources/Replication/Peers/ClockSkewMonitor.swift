@@ -30,9 +30,7 @@ extension ClockSkewMonitor {
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         guard nextPoll <= context.now.instant else { return }
         nextPoll = context.now.instant + Self.pollInterval
-        context.time.members = context.topology?.members.count { $0.state != .joining } ?? 0
         pending = pending.filter { context.peers[$0.key] != nil }
-        context.time.removePeers { context.peers[$0] == nil }
         var isIgnored = false
         for peer in context.peers.all where peer.isConnected {
             if isStalled(peer, context) {
@@ -43,10 +41,14 @@ extension ClockSkewMonitor {
             }
             requestTime(from: peer.id, context)
         }
-        context.time.evaluate(at: context.now.instant)
+        context.updateTime { time, now in
+            time.members = context.topology?.members.count { $0.state != .joining } ?? 0
+            time.removePeers { context.peers[$0] == nil }
+            time.evaluate(at: now)
+        }
         let members = context.topology?.members.map(\.id) ?? []
         let peers = members.filter { $0 != context.id && context.isReachable($0) }
-        context.distance.update(peers: peers, members: members.count)
+        context.peers.distance.update(peers: peers, members: members.count)
         if replica.endWaitForTime(context) { context.emit(.metadataChanged) }
         warnAboutSkew(context)
         renewBootEpoch(isIgnored: isIgnored, context)
@@ -106,8 +108,8 @@ extension ClockSkewMonitor {
     ) {
         var message = ClockReplyMessage(reading: context.time.reading(at: context.now.instant))
         (message.grantsLease, message.nextCouncil) = (grant != nil, grant?.nextCouncil ?? [])
-        message.majorityRoundTrip = context.distance.roundTrip
-        message.isDistant = context.distance.isDistant
+        message.majorityRoundTrip = context.peers.distance.roundTrip
+        message.isDistant = context.peers.distance.isDistant
         _ = context.send(message, request, to: peer)
     }
 
@@ -126,7 +128,7 @@ extension ClockSkewMonitor {
             let grant = MembershipLease.Grant(voter: peer, nextCouncil: message.nextCouncil)
             replica.partitions.lease.renew(grant, requestedAt: pending.at)
         }
-        context.distance.record(
+        context.peers.distance.record(
             context.now.instant - pending.at, of: peer, reporting: message.majorityRoundTrip)
         if let position = context.peers.position(of: peer) {
             context.peers.all[position].isDistant = message.isDistant
@@ -136,8 +138,9 @@ extension ClockSkewMonitor {
         if !context.time.isKnown, message.reading.clusterTime != nil {
             context.clock.advance(HybridTimestamp(rawValue: envelope.header.clock))
         }
-        context.time.recordReading(
-            message.reading, of: peer, sentAt: pending.at, at: context.now.instant)
+        context.updateTime {
+            $0.recordReading(message.reading, of: peer, sentAt: pending.at, at: $1)
+        }
         if replica.endWaitForTime(context) { context.emit(.metadataChanged) }
     }
 
@@ -182,16 +185,13 @@ extension ClockSkewMonitor {
             : isIgnored && context.topology == nil
         guard context.bootEpoch > context.maxBootEpoch, trustsClock else { return }
         let previous = context.bootEpoch
-        context.bootEpoch = UInt64(max(1, context.now.wall.milliseconds))
-        context.clock.update(origin: NodeContext.origin(context.id, context.bootEpoch))
-        context.persist()
+        context.adopt(bootEpoch: UInt64(max(1, context.now.wall.milliseconds)))
         context.log(
             .warning, "boot-epoch-renewed",
             [
                 "previous": .count(Int(clamping: previous)),
                 "boot_epoch": .count(Int(clamping: context.bootEpoch)),
             ])
-        context.gossip.adopt(bootEpoch: context.bootEpoch, now: context.now.instant)
     }
 }
 

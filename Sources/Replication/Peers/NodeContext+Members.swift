@@ -15,16 +15,6 @@ extension NodeContext {
         perform(.halt(reason))
     }
 
-    /// Raises the boot epoch above the one that peers remember from a previous boot of this node
-    /// (rule S1).
-    package func raiseBootEpoch(above known: UInt64) {
-        bootEpoch = known + 1
-        clock.update(origin: NodeContext.origin(id, bootEpoch))
-        persist()
-        log(.warning, "boot-epoch-raised", ["boot_epoch": .count(Int(clamping: bootEpoch))])
-        gossip.adopt(bootEpoch: bootEpoch, now: now.instant)
-    }
-
     package func handleMemberEvent(_ event: MemberEvent) {
         let fields: KeyValuePairs<String, LogValue> = [
             "member": .text(event.member.name), "id": .of(event.member.id),
@@ -108,19 +98,6 @@ extension NodeContext {
         _ = send(TopologyMessage(topology), nextID(), to: peer)
     }
 
-    /// Makes a single node respect promises, so that a transaction can span several turns.
-    func suspendSoleOwnership(_ replica: LocalReplica) {
-        isSoleOwner = false
-        if !replica.store.hasVersionHistory { replica.startHistory(after: clock.latest) }
-    }
-
-    /// Whether this node is the only member, and no key has a promise, which a sole owner's writes
-    /// would bypass.
-    package func mayBecomeSoleOwner(_ replica: LocalReplica) -> Bool {
-        guard !isSoleOwner, replica.promises.isEmpty else { return false }
-        return topology?.members.map(\.id) == [id] && !peers.all.contains(where: \.isConnected)
-    }
-
     /// Marks a peer as connected. Returns false if it is unknown or was connected already.
     package func linkUp(_ peer: NodeID, protocolVersion version: UInt16) -> Bool {
         guard let index = peers.position(of: peer), !peers.all[index].isConnected
@@ -133,6 +110,7 @@ extension NodeContext {
         peers.all[index].isDialingBack = false
         peers.all[index].health = PeerHealth()
         log(.debug, "link-up", ["peer": .text(peers.all[index].name)])
+        updateGossip { $0.linkChanged(to: peer, isUp: true, now: $1) }
         return true
     }
 
@@ -146,7 +124,7 @@ extension NodeContext {
         peers.all[index].isReportCurrent = false
         peers.all[index].disconnectedAt = now.instant
         log(.debug, "link-down", ["peer": .text(peers.all[index].name)])
-        gossip.linkChanged(to: peer, isUp: false, now: now.instant)
+        updateGossip { $0.linkChanged(to: peer, isUp: false, now: $1) }
         return true
     }
 }
@@ -191,7 +169,7 @@ extension NodeContext {
             if hello.role == .node, hello.cluster == configuration.cluster,
                 rejection.failure.code == .wrongCluster
             {
-                lastForeignHello = (hello.name, now.instant)
+                peers.lastForeignHello = (hello.name, now.instant)
             }
             log(
                 .warning, "handshake-rejected",

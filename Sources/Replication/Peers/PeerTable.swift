@@ -3,12 +3,16 @@ import GrepvineTransport
 
 /// The other nodes that this node connects to, sorted by ID: the members of the topology and other
 /// live nodes known through gossip.
-package struct PeerTable {
+package final class PeerTable {
     package var all: [PeerState] = []
     /// Incremented whenever a higher boot epoch is seen for any peer.
     package private(set) var bootsSeen: UInt64 = 0
     /// Shared by all outboxes that compress, since only one body is compressed at a time.
     let compressor = BodyCompressor()
+    /// How far this node is from a majority of the members.
+    package internal(set) var distance = MajorityDistance()
+    /// The latest connection attempt by a node of another cluster that has the same name.
+    var lastForeignHello: (node: String, at: Instant)?
 
     package subscript(_ id: NodeID) -> PeerState? {
         guard let index = position(of: id) else { return nil }
@@ -49,7 +53,7 @@ package struct PeerTable {
         position(of: id).map { all[$0].bootEpoch <= bootEpoch } ?? true
     }
 
-    mutating func recordBootEpoch(_ bootEpoch: UInt64, of id: NodeID) {
+    func recordBootEpoch(_ bootEpoch: UInt64, of id: NodeID) {
         guard let index = position(of: id), all[index].bootEpoch < bootEpoch else { return }
         all[index].bootEpoch = bootEpoch
         bootsSeen += 1

@@ -36,7 +36,7 @@ extension NodeContext {
     /// Treats the data directory as an old copy, which may lack acknowledged writes and votes on
     /// the topology (rule D2). A snapshot of a running node also lacks its unsynced records.
     package func distrust(_ log: inout PersistedLogContents?, in topology: Topology) {
-        (votes, topologyVerifiedAt) = (nil, nil)
+        forgetVotes()
         log?.isIntact = false
         if log?.checkpoint?.wasCleanShutdown == false { log?.mayLackUnsyncedRecords = true }
         let hint =

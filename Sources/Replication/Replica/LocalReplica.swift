@@ -81,7 +81,7 @@ extension LocalReplica {
             if ballot == record.version { promises.endRetry(on: hash) }
         }
         if withheld.isActive, withhold(record, hash, context) { return .acceptedWhileRecovering }
-        context.reportReads(beforeWriting: record.size)
+        context.readReports.send(beforeWriting: record.size, context)
         var admission = admission
         if evictionRole.isCatchingUp, admission == .ordinary {
             admission = evictionRole.admit(record, &store, context)
@@ -424,6 +424,7 @@ extension LocalReplica {
 extension LocalReplica {
     package func beginMaintenance(_ context: NodeContext) {
         evictionRole.tick(isInSync: isInSync && partitions.behindCount == 0, &store, context)
+        store.use(hugePages: !moves.isUnderLoad)
         maintenance.beginCycle(&store, context)
     }
 
@@ -1159,7 +1160,7 @@ extension LocalReplica {
         guard next != context.now else { return }
         let threshold = max(.milliseconds(150), min(Self.maxSilence, context.timeouts.retry))
         let pause = next.instant - context.now.instant
-        context.now = next
+        context.advance(to: next)
         store.keyChanges.journal?.now = next.wall
         guard pause >= threshold else { return }
         partitions.lease.update(context)

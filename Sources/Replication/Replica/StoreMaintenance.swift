@@ -24,7 +24,6 @@ package struct StoreMaintenance {
         store.tickEviction()
         store.tickCompression()
         store.evictionTime = max(context.now.wall, context.clock.latest.wall)
-        store.use(hugePages: !context.isRebalancingUnderLoad)
         updateEvictionMode(&store, context)
         compactionBudget = 1 << 20
         expiryBudget = store.expiryBudget()

@@ -27,12 +27,12 @@ package struct ChunkedReadHolds {
 extension ClientReplies {
     /// Makes later requests on a key wait after each of the connection's reads that returns a
     /// chunked collection, until `continueChunkedRead` is called or the session is closed.
-    package mutating func holdChunkedReads(of session: UInt64) {
+    package func holdChunkedReads(of session: UInt64) {
         holds.sessions.insert(session)
     }
 
     /// Releases the requests that wait behind the held reads of a closed connection.
-    package mutating func releaseChunkedReads(of session: UInt64) {
+    package func releaseChunkedReads(of session: UInt64) {
         guard holds.sessions.remove(session) != nil else { return }
         let held = holds.tickets.filter { $0.key.session == session }
         for (id, ticket) in held.sorted(by: { $0.key.number < $1.key.number }) {

@@ -43,7 +43,7 @@ package struct ClusterFormation {
 
     /// Forms a single-node cluster if no seeds are configured.
     package mutating func formAlone(_ context: NodeContext) -> Topology? {
-        context.configuration.seeds.isEmpty ? form([context.ownMember], context) : nil
+        context.configuration.seeds.isEmpty ? form([Member(own: context)], context) : nil
     }
 
     /// Forms the cluster if the expected number of nodes see one another and this node has the
@@ -74,7 +74,7 @@ package struct ClusterFormation {
         guard view != 0, ids.first == context.id,
             others.allSatisfy({ $0.metadata.viewDigest == view }), !waits(for: alive, context)
         else { return nil }
-        let members = [context.ownMember] + others.map { Member($0) }
+        let members = [Member(own: context)] + others.map { Member($0) }
         return form(members.sorted { $0.id < $1.id }, context)
     }
 
@@ -170,16 +170,16 @@ package struct ClusterFormation {
     }
 }
 
-extension NodeContext {
+extension Member {
     /// This node as a member of a topology.
-    fileprivate var ownMember: Member {
-        var member = Member(
-            id: id, name: configuration.name, address: configuration.address,
+    fileprivate init(own context: NodeContext) {
+        let configuration = context.configuration
+        self.init(
+            id: context.id, name: configuration.name, address: configuration.address,
             respPort: configuration.respPort, httpPort: configuration.httpPort,
-            bootEpoch: bootEpoch, zone: configuration.zone, host: configuration.host,
+            bootEpoch: context.bootEpoch, zone: configuration.zone, host: configuration.host,
             weight: configuration.weight)
-        member.process = configuration.process
-        return member
+        process = configuration.process
     }
 }
 
@@ -278,31 +278,23 @@ extension ClusterFormation {
                 "a member of \(old.clusterID) takes its data to \(new.clusterID)")
         }
         let isFirst = context.topology == nil
-        context.topology = new
-        // A cluster that shrinks to one member changes this later; see `Node.tickRebalancing`.
-        context.isSoleOwner = new.members.count == 1 && (isFirst || context.isSoleOwner)
         let isFirstBoot = new.member(context.id)?.bootEpoch == context.bootEpoch
-        if isFirst, isFirstBoot || new.members.count == 1 {
-            context.votes = context.votes ?? RegisterVotes()
-            context.topologyVerifiedAt = .start
-        }
+        context.adopt(new)
         if context.isSoleOwner { replica.partitions.endWaitForTime() }
         // A restart has interrupted a transaction, whose locks must hold until it is resolved.
-        if isFirst, !replica.promises.isEmpty { context.isSoleOwner = false }
-        context.gossip.removeSeeds(temporarySeeds)
+        if isFirst, !replica.promises.isEmpty { context.endSoleOwnership() }
+        context.updateGossip { gossip, _ in gossip.removeSeeds(temporarySeeds) }
         self = ClusterFormation(generator: generator)
-        context.time.members = new.members.count { $0.state != .joining }
-        context.time.evaluate(at: context.now.instant)
-        context.persist()
         context.log(
             isFirst || new.plan == nil ? .info : .debug, "topology-adopted",
             ["epoch": .count(Int(clamping: new.epoch)), "members": .count(new.members.count)])
-        context.gossip.pin(new.members.map(\.id))
-        context.gossip.restoreMembers(
-            new.members.map(Self.placeholderUpdate), now: context.now.instant)
-        if new.epoch > context.gossip.members.map(\.metadata.topologyEpoch).max() ?? 0 {
-            context.gossip.broadcast(
-                .topology, TopologyAnnouncement(new).encoded, now: context.now.instant)
+        context.updateGossip { gossip, now in
+            gossip.pin(new.members.map(\.id))
+            gossip.restoreMembers(new.members.map(Self.placeholderUpdate), now: now)
+            guard new.epoch > gossip.members.map(\.metadata.topologyEpoch).max() ?? 0 else {
+                return
+            }
+            gossip.broadcast(.topology, TopologyAnnouncement(new).encoded, now: now)
         }
         context.updatePeers()
         if !context.isSoleOwner, !replica.store.hasVersionHistory {
@@ -396,7 +388,7 @@ extension ClusterFormation {
         metadata.recovering = UInt16(
             max(replica.recoveringCount, replica.partitions.isSuspended ? 1 : 0))
         guard metadata != context.gossip.metadata else { return }
-        context.gossip.update(metadata: metadata, now: context.now.instant)
+        context.updateGossip { $0.update(metadata: metadata, now: $1) }
     }
 }
 
@@ -428,8 +420,9 @@ extension ClusterFormation {
         foreignTopology = cluster
         // Probe the members that gossip has not heard from, so that a live one is not mistaken for
         // dead.
-        context.gossip.restoreMembers(
-            cluster.members.map(Self.placeholderUpdate), now: context.now.instant)
+        context.updateGossip {
+            $0.restoreMembers(cluster.members.map(Self.placeholderUpdate), now: $1)
+        }
     }
 
     /// The member that this node would replace, whether it is dead or alive.

@@ -82,7 +82,7 @@ package struct MemberReporter {
     package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         broadcastIfChanged(context, replica)
         guard let comparison = SettingsComparison(context) else { return }
-        context.clusterMaxValueSize = comparison.maxValueSize
+        context.apply(comparison)
         let problem = comparison.problem
         if let problem, problem != loggedProblem {
             context.log(.warning, "settings-differ", ["hint": .text(problem)])

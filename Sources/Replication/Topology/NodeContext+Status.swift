@@ -86,7 +86,8 @@ extension NodeContext {
             $0.id != own && $0.liveness == .alive && $0.metadataVersion > 0
                 && ![NodeID.none, topology.clusterID].contains($0.metadata.clusterID)
         }.map(\.name)
-        if names.isEmpty, let hello = lastForeignHello, now.instant < hello.at + .seconds(10) {
+        if names.isEmpty, let hello = peers.lastForeignHello, now.instant < hello.at + .seconds(10)
+        {
             names = [hello.node]
         }
         guard !names.isEmpty else { return nil }

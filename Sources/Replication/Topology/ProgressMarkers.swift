@@ -17,7 +17,7 @@ struct ProgressMarker: Hashable, Comparable, WireStruct {
 
 /// The latest progress marker of this node and of each other member. The markers reveal that a
 /// node has started from an old copy of its data directory (rule D2).
-struct ProgressMarkers {
+final class ProgressMarkers {
     /// This node's latest logged marker.
     private(set) var own = ProgressMarker()
     /// The marker at which this node's log ended at startup; nil if the node does not rely on that
@@ -33,7 +33,7 @@ struct ProgressMarkers {
     private var clockAtOwn: HybridTimestamp?
 
     /// Takes the markers from the log of a previous boot, which may hold several per member.
-    mutating func restore(_ marker: ProgressMarker, of member: NodeID, isOwn: Bool) {
+    func restore(_ marker: ProgressMarker, of member: NodeID, isOwn: Bool) {
         if isOwn {
             own = max(own, marker)
         } else {
@@ -42,11 +42,11 @@ struct ProgressMarkers {
     }
 
     /// Records that the restored log appears to hold every acknowledged write.
-    mutating func trustLog() { startedFrom = own }
+    func trustLog() { startedFrom = own }
 
     /// Records a peer's own marker. A marker that proves the peer's log to be an old copy is kept
     /// until the peer no longer relies on that log.
-    mutating func record(_ marker: ProgressMarker, of peer: NodeID, startedFrom: ProgressMarker?) {
+    func record(_ marker: ProgressMarker, of peer: NodeID, startedFrom: ProgressMarker?) {
         if let known = peers[peer] {
             guard marker > known else { return }
             if let startedFrom, known > startedFrom, known.boot != marker.boot { return }
@@ -57,7 +57,7 @@ struct ProgressMarkers {
 
     /// Compares this node's log with a marker of this node that a peer remembers. Returns true the
     /// first time that the log turns out to be an old copy.
-    mutating func revealsOldCopy(_ marker: ProgressMarker) -> Bool {
+    func revealsOldCopy(_ marker: ProgressMarker) -> Bool {
         remembered = max(remembered, marker)
         let isFromThisBoot = clockAtOwn != nil && marker.boot == own.boot && marker <= own
         guard let start = startedFrom, marker > start, !isFromThisBoot else { return false }
@@ -76,7 +76,7 @@ struct ProgressMarkers {
         return ProgressMarker(boot: own.boot, sequence: own.sequence + 1)
     }
 
-    mutating func advance(to logged: ProgressMarker, clock: HybridTimestamp) {
+    func advance(to logged: ProgressMarker, clock: HybridTimestamp) {
         (own, clockAtOwn) = (logged, clock)
     }
 
@@ -85,5 +85,5 @@ struct ProgressMarkers {
         unlogged.sorted().compactMap { peer in peers[peer].map { (peer, $0) } }
     }
 
-    mutating func markLogged(_ peer: NodeID) { unlogged.remove(peer) }
+    func markLogged(_ peer: NodeID) { unlogged.remove(peer) }
 }

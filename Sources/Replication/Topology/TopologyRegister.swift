@@ -38,13 +38,12 @@ package struct TopologyRegister {
         round == nil && backoffEnd <= context.now.instant
     }
 
-    /// Abandons the round for the epoch that has just been decided, and clears the votes for it.
+    /// Abandons the round for the epoch that has just been decided.
     package mutating func adopt(_ new: Topology, _ context: NodeContext) {
         leases.adopt(new, now: context.now.instant)
         guard context.topology != nil else { return }
         (round, highestBallot, acceptedSince, backoffEnd) = (nil, .zero, nil, .start)
         backoff.reset()
-        if context.votes != nil { context.votes = RegisterVotes() }
     }
 
     /// Extends the membership lease of a member that has asked for it, if this node may.
@@ -65,7 +64,8 @@ package struct TopologyRegister {
     /// Stops voting until the register has been read, because a previous boot went further than
     /// this node's state file shows.
     package mutating func forgetVotes(_ context: NodeContext) {
-        (round, context.votes, context.topologyVerifiedAt) = (nil, nil, nil)
+        round = nil
+        context.forgetVotes()
         context.persist()
     }
 
@@ -152,8 +152,7 @@ package struct TopologyRegister {
                 if request.awaitsLeases, let next = request.votes.accepted?.topology {
                     leases.assertExpired(outside: next, context)
                 }
-                context.votes = votes
-                context.persist()
+                context.vote(votes)
             }
         }
         _ = context.send(RegisterReply(votes), envelope.request, to: envelope.sender)
@@ -192,11 +191,8 @@ package struct TopologyRegister {
     /// decided, and is completed before the node trusts its own topology.
     private mutating func finishRead(_ highest: RegisterVotes, _ context: NodeContext) {
         round = nil
-        if context.votes == nil {
-            context.votes = highest
-            context.persist()
-        }
-        if highest.accepted == nil { markVerified(context) } else { propose(nil, context) }
+        if context.votes == nil { context.vote(highest) }
+        if highest.accepted == nil { context.markTopologyVerified() } else { propose(nil, context) }
     }
 
     private mutating func advance(
@@ -213,7 +209,7 @@ package struct TopologyRegister {
         }
         // No proposal with a lower ballot has been decided, or can be from now on.
         guard let topology = accepted ?? current.wanted else {
-            if context.votes != nil { markVerified(context) }
+            if context.votes != nil { context.markTopologyVerified() }
             return backoff.reset()
         }
         var next = current
@@ -232,12 +228,5 @@ package struct TopologyRegister {
         let random = FastHash.fold(context.nextID(), context.clock.origin)
         let range = UInt64(backoff.next().wholeMilliseconds)
         backoffEnd = context.now.instant + .milliseconds(10 + Int64(random % range))
-    }
-
-    private func markVerified(_ context: NodeContext) {
-        guard context.topologyVerifiedAt == nil else { return }
-        context.topologyVerifiedAt = context.now.instant
-        context.persist()
-        context.emit(.topologyVerified)
     }
 }

@@ -60,8 +60,6 @@ package struct Rebalancer {
     /// When `wake` last ran, and when it is due ahead of the periodic work.
     private var lastWake = Instant.start
     package private(set) var nextWake = Instant.distantFuture
-    /// The number of reads and writes that had been served at the last periodic check.
-    private var servedAtLastTick: UInt64 = 0
 
     package init() {}
 
@@ -80,17 +78,6 @@ package struct Rebalancer {
         guard let leftAt, leftAt + Self.lingerTime <= now else { return false }
         // A grep stream cannot continue on another node.
         return !hasGreps || leftAt + grepTimeout <= now
-    }
-
-    /// Updates `isServingClients`. `lastServed` is when this node last served as a replica.
-    package mutating func measureLoad(lastServed: Instant?, _ context: NodeContext) {
-        let served =
-            context.metrics.reads.hits &+ context.metrics.reads.misses &+ context.metrics.writes
-            &+ context.metrics.atomicCommands
-        context.isServingClients =
-            served != servedAtLastTick
-            || lastServed.map { context.now.instant - $0 < .milliseconds(200) } ?? false
-        servedAtLastTick = served
     }
 
     /// Schedules `wake`, so that a burst of progress is handled once.

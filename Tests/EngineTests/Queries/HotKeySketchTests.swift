@@ -13,7 +13,7 @@ struct HotKeySketchTests {
 
     @Test("a key with every hundredth request comes first", arguments: [1000, 5000, 100_000])
     func onePercent(requests: Int) throws {
-        var sketch = HotKeySketch(seed: 1, now: .start)
+        let sketch = HotKeySketch(seed: 1, now: .start)
         for number in 0..<requests {
             let name: String = number.isMultiple(of: 100) ? "hot" : "\(number)"
             sketch.record(GrepvineKey(name))
@@ -25,7 +25,7 @@ struct HotKeySketchTests {
 
     @Test("a long key keeps its name and its rate, and is forgotten after a minute")
     func longKey() throws {
-        var sketch = HotKeySketch(seed: 1, now: .start)
+        let sketch = HotKeySketch(seed: 1, now: .start)
         let key = GrepvineKey([UInt8](repeating: 97, count: 60_000))
         for _ in 0..<1000 { sketch.record(key) }
         sketch.tick(at: Instant.start + .seconds(50))

@@ -40,7 +40,7 @@ struct EvictionRoleTests {
         _ = cluster.call([["SET", "k", "v"]])
         let frames = cluster.call([command.line.split(separator: " ").map(String.init)]).frames
         #expect(frames[.readReport] == nil)
-        for test in cluster.nodes { test.node.context.reportReads() }
+        for test in cluster.nodes { test.node.context.readReports.send(test.node.context) }
         let count = cluster.exchange()[.readReport] ?? 0
         #expect(command.isHit ? (owners - 1...2).contains(count) : count == 0)
     }
@@ -66,7 +66,7 @@ struct EvictionRoleTests {
         let (test, key) = (makeCluster().nodes[0], GrepvineKey("k"))
         let (known, hash) = (test.node.topology, test.node.store.hash(of: key))
         let topology = try #require(known)
-        var buffer = ReadReportBuffer()
+        let buffer = ReadReportBuffer()
         for (reads, size) in [(100, 33), (1, 11)] {
             for _ in 0..<reads { _ = key.bytes.withUnsafeBytes { buffer.recordRead(of: $0, hash) } }
             let sizes = buffer.takeReports(from: test.node.id, in: topology).map(\.count)

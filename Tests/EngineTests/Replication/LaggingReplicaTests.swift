@@ -109,10 +109,11 @@ struct LaggingReplicaTests {
         let absent = Member(
             id: NodeID(high: 4, low: 1), name: "n4", address: GrepvineAddress(host: "h4", port: 1))
         for test in cluster.nodes {
-            test.node.context.topology = Topology(
-                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,
-                members: members + [absent],
-                ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 3] })
+            test.node.context.route(
+                by: Topology(
+                    cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,
+                    members: members + [absent],
+                    ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 3] }))
             test.node.context.updatePeers()
         }
         let (reply, frames) = cluster.call(Self.writes)

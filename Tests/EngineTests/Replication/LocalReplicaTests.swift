@@ -27,7 +27,7 @@ struct LocalReplicaTests {
             replicas: owners.count, members: members,
             ownerTable: (0..<Partition.count).flatMap { _ in owners })
         test.node.withReplica { replica, context in
-            context.topology = topology
+            context.route(by: topology)
             if let topology = context.topology {
                 replica.partitions.adopt(topology, as: context.id)
             }

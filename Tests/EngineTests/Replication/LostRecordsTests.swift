@@ -147,10 +147,13 @@ struct LostRecordsTests {
         let page = Self.history[3].encoded() + Self.history[4].encoded()
         node.withReplica { replica, context in
             // The records were written ten seconds before the restart.
-            context.now = MonotonicAndWallTime(
-                instant: context.now.instant, wall: TestNode.start + .seconds(10))
-            context.time.members = 1
-            context.time.evaluate(at: context.now.instant)
+            context.advance(
+                to: MonotonicAndWallTime(
+                    instant: context.now.instant, wall: TestNode.start + .seconds(10)))
+            context.updateTime {
+                $0.members = 1
+                $0.evaluate(at: $1)
+            }
             let horizons = HorizonList(Partition(of: Self.key), .none)
             page.withUnsafeBytes {
                 _ = replica.mergeCopies($0, from: horizons, accepts: { _ in true }, context)

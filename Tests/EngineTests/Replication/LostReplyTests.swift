@@ -23,10 +23,10 @@ struct LostReplyTests {
                 respPort: 0, httpPort: 0, bootEpoch: 7, zone: "", host: "", weight: 100,
                 state: .active)
         }
-        test.node.context.topology = Topology(
-            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 2,
-            members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] })
-        test.node.context.isSoleOwner = false
+        test.node.context.route(
+            by: Topology(
+                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 2,
+                members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] }))
         test.node.context.updatePeers()
         test.node.handle(.linkUp(Self.other), at: test.now)
         _ = sentReads()

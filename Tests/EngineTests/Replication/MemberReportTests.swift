@@ -111,7 +111,7 @@ struct MemberSettingsTests {
         let first = MembershipUpdate(
             id: peer, name: "n2", address: GrepvineAddress(host: "a", port: 1),
             state: MemberState(bootEpoch: 1, incarnation: 0, liveness: .alive))
-        test.node.context.gossip.restoreMembers([first], now: test.now.instant)
+        test.node.context.updateGossip { $0.restoreMembers([first], now: $1) }
         test.node.context.updatePeers()
         test.node.handle(.linkUp(peer, protocolVersion: 8), at: test.now)
         #expect(!isAccepted(boot: 3, at: "b"))
@@ -146,7 +146,7 @@ struct ProgressMarkerTests {
 
     /// The markers of a node in boot 20 whose log ended at marker (10, 5).
     private static func restarted() throws -> ProgressMarkers {
-        var markers = ProgressMarkers()
+        let markers = ProgressMarkers()
         markers.restore(ProgressMarker(boot: 10, sequence: 5), of: peer, isOwn: true)
         markers.trustLog()
         let next = try #require(markers.next(bootEpoch: 20, clock: clock, isPersistent: true))
@@ -161,14 +161,14 @@ struct ProgressMarkerTests {
             (30, 0, true),
         ] as [(UInt64, UInt64, Bool)])
     func detection(boot: UInt64, sequence: UInt64, isOld: Bool) throws {
-        var markers = try Self.restarted()
+        let markers = try Self.restarted()
         let revealed = markers.revealsOldCopy(ProgressMarker(boot: boot, sequence: sequence))
         #expect(revealed == isOld)
     }
 
     @Test("a peer keeps its evidence until the node has given up the old log (D2)")
     func evidence() {
-        var markers = ProgressMarkers()
+        let markers = ProgressMarkers()
         let (evidence, current) = (ProgressMarker(boot: 10, sequence: 9), ProgressMarker(boot: 20))
         markers.record(evidence, of: Self.peer, startedFrom: nil)
         markers.record(current, of: Self.peer, startedFrom: ProgressMarker(boot: 10, sequence: 5))

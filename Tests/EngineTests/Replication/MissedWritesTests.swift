@@ -22,11 +22,11 @@ struct MissedWritesTests {
                 id: NodeID(high: UInt64(number), low: 1), name: "n\(number)",
                 address: GrepvineAddress(host: "h\(number)", port: 1), bootEpoch: 7)
         }
-        test.node.context.topology = Topology(
-            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,
-            members: members,
-            ownerTable: (0..<Partition.count).flatMap { _ in [0, 1, 2] as [UInt16] })
-        test.node.context.isSoleOwner = false
+        test.node.context.route(
+            by: Topology(
+                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,
+                members: members,
+                ownerTable: (0..<Partition.count).flatMap { _ in [0, 1, 2] as [UInt16] }))
         return test
     }
 

@@ -27,8 +27,7 @@ struct NonOwnerCoordinatorTests {
     init() {
         test = TestNode { $0.limits.allowsFastPath = false }
         _ = TestRedisClient(test).call("SET", "k", "mine")
-        test.node.context.topology = Self.topology(Self.epoch)
-        test.node.context.isSoleOwner = false
+        test.node.context.route(by: Self.topology(Self.epoch))
         test.node.context.updatePeers()
         for owner in Self.owners { test.node.handle(.linkUp(owner), at: test.now) }
         _ = sent(.write)

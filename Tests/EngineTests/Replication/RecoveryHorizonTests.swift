@@ -21,7 +21,7 @@ struct RecoveryHorizonTests {
         states.adopt(try #require(copier.topology), as: copier.node.id)
         states.beginRecovery(of: partition)
         copier.change { node in
-            node.context.topologyVerifiedAt = .start
+            node.context.markTopologyVerified()
             node.replica.partitions = states
             node.context.emit(.partitionReset(partition))
         }

@@ -173,7 +173,7 @@ struct JobWorkerTests {
         // The limit is checked between slices of a scan, so one partition needs several.
         let hay = String(repeating: "hay\n", count: 10_000)
         for index in 0..<40 { try set(GrepvineKey("{a}\(index)"), hay) }
-        node.test.node.context.configuration.limits.maxSearchBytes = 1
+        node.test.node.context.reconfigure { $0.limits.maxSearchBytes = 1 }
         _ = try report(creation())
         var rounds = 0
         try run {
@@ -214,10 +214,10 @@ struct JobWorkerTests {
         try client.logIn()
         // A limit on the search keeps the job from finishing first.
         let limit = node.test.node.context.limits.maxConcurrentGreps
-        node.test.node.context.configuration.limits.maxConcurrentGreps = 0
+        node.test.node.context.reconfigure { $0.limits.maxConcurrentGreps = 0 }
         _ = try report(creation(), by: client)
         try node.change(.setUser(name: "ann", rules: rules, mustBeNew: false))
-        node.test.node.context.configuration.limits.maxConcurrentGreps = limit
+        node.test.node.context.reconfigure { $0.limits.maxConcurrentGreps = limit }
         let job = try finish()
         #expect(job.state == .failed && job.errors.last?.code == "permission-denied")
         #expect(try node.text(of: "team/a") != nil && node.text(of: "other/a") != nil)

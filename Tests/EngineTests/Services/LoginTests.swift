@@ -25,7 +25,7 @@ struct LoginTests {
         let test = cluster.nodes[index]
         for step in 0..<200 {
             while !test.effects.isEmpty {
-                let effect = test.node.context.effects.removeFirst()
+                let effect = test.node.effects.removeFirst()
                 if case .reply(let response, _) = effect {
                     return (response, .milliseconds(50) * step)
                 }

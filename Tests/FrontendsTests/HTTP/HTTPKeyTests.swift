@@ -166,7 +166,7 @@ struct HTTPKeyTests {
         let schema = #"{"required":["id"],"properties":{"n":{"default":7}}}"#
         let rule = PrefixRule(lifetime: .limited(.seconds(60)), validation: .schema(schema))
         settings.rules[Array("r/".utf8).hexadecimal] = rule.encoded
-        test.node.context.prefixRules = PrefixRules(settings)
+        test.node.context.apply(settings)
         #expect(run("JSON.SET", "r/a", "$", #"{"id":1}"#) == "+OK\r\n")
         #expect(run("TTL", "r/a") == ":60\r\n")
         let refused = http.call("PATCH /v1/keys/r/a", [Self.patchType], body: #"{"id":null}"#)
@@ -183,7 +183,7 @@ struct HTTPKeyTests {
         let schema = #"{"required":["id"],"properties":{"n":{"default":7}}}"#
         let rule = PrefixRule(lifetime: .limited(.seconds(60)), validation: .schema(schema))
         settings.rules[Array("r/".utf8).hexadecimal] = rule.encoded
-        test.node.context.prefixRules = PrefixRules(settings)
+        test.node.context.apply(settings)
         for (key, headers) in [("r/a", []), ("r/b", ["If-None-Match: *"])] {
             let refused = http.call("PUT /v1/keys/" + key, headers, body: "{}")
             #expect(refused.status == 422 && refused.body?.contains("id") == true)

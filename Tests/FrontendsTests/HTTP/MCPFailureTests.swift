@@ -48,7 +48,9 @@ struct MCPFailureTests {
     @Test("concurrent edits through three nodes all take effect (C1)")
     func concurrentEdits() {
         let http = TestHTTPCluster()
-        for test in http.cluster.nodes { test.node.context.configuration.allowsMCPWrites = true }
+        for test in http.cluster.nodes {
+            test.node.context.reconfigure { $0.allowsMCPWrites = true }
+        }
         http.call("PUT /v1/keys/k?consistency=all", body: "0 1 2")
         for index in 0..<3 {
             let arguments = #""key":"k","old_text":"\#(index)","new_text":"x""#

@@ -151,7 +151,7 @@ struct MCPProtocolTests {
     @Test("a token confines every tool to its prefix (U1)")
     func confinement() throws {
         let node = try SecureTestNode()
-        node.test.node.context.configuration.allowsMCPWrites = true
+        node.test.node.context.reconfigure { $0.allowsMCPWrites = true }
         let http = TestHTTPClient(node.test)
         let token = try node.token(Role.write.rules(prefixes: ["team/"]))
         let grep = try http.tool("grep", #""pattern":"needle""#, token: token)

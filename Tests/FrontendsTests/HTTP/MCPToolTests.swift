@@ -162,7 +162,7 @@ struct MCPToolTests {
         let schema = #"{"type":"object","required":["id"],"properties":{"n":{"default":7}}}"#
         let rule = PrefixRule(lifetime: .limited(.seconds(60)), validation: .schema(schema))
         settings.rules[Array("r/".utf8).hexadecimal] = rule.encoded
-        http.test.node.context.prefixRules = PrefixRules(settings)
+        http.test.node.context.apply(settings)
         #expect(try http.tool("write", #""key":"r/a","content":"{}""#).error == "schema-violation")
         try http.tool("write", #""key":"r/a","content":"{\"id\":1}""#)
         let edit = try http.tool("edit", #""key":"r/a","old_text":"id","new_text":"x""#)

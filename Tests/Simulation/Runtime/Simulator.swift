@@ -270,7 +270,7 @@ extension Simulator {
             process.node.grantMemory()
             while !process.node.context.isDrained {
                 var effects: [NodeEffect] = []
-                swap(&effects, &process.node.effects)
+                process.node.context.swapEffects(with: &effects)
                 for effect in effects { perform(effect, of: machine, process) }
                 deliverFastPathReplies(process)
                 process.countClientMemory()

@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// A client that coordinates its own reads and writes, as the Swift client does
 /// (docs/design/client.md).
 final class SimulatedDirectClient {
-    var clock: VersionClock
+    let clock: VersionClock
     /// Offset of the client's wall clock from true time.
     let skew: Duration
     /// The time in nanoseconds until which nodes assign this client's timestamps (rule V3).

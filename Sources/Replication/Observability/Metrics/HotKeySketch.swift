@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 /// Finds the keys that got the most requests at this node in about the last minute, from a
 /// reservoir sample of each ten seconds (docs/design/node.md).
-package struct HotKeySketch {
+package final class HotKeySketch {
     private struct Window {
         let start: Instant
         var requests = 0
@@ -30,19 +30,19 @@ package struct HotKeySketch {
     }
 
     @inline(__always)
-    mutating func record(_ key: UnsafeRawBufferPointer) {
+    func record(_ key: UnsafeRawBufferPointer) {
         countdown &-= 1
         if countdown == 0 { sample(GrepvineKey(Array(key))) }
     }
 
     @inline(__always)
-    package mutating func record(_ key: GrepvineKey) {
+    package func record(_ key: GrepvineKey) {
         countdown &-= 1
         if countdown == 0 { sample(key) }
     }
 
     @inline(never)
-    private mutating func sample(_ key: GrepvineKey) {
+    private func sample(_ key: GrepvineKey) {
         current.requests += gap
         // The mean gap is requests / capacity. Fixed gaps could miss a key in a periodic workload.
         let maxGap = (2 * current.requests + current.capacity / 2) / current.capacity - 1
@@ -60,7 +60,7 @@ package struct HotKeySketch {
     }
 
     /// Starts the next window when it is due, and forgets those that began a minute ago.
-    package mutating func tick(at now: Instant) {
+    package func tick(at now: Instant) {
         guard now - current.start >= Duration.seconds(10) else { return }
         earlier = (earlier + [current]).filter { now - $0.start < Duration.seconds(60) }
         (current, countdown, gap) = (Window(start: now), 1, 1)

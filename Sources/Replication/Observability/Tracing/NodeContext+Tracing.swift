@@ -11,7 +11,7 @@ extension NodeContext {
     package func startTracing(seed: UInt64, clock: (@Sendable () -> Instant)? = nil) {
         var random = SeededGenerator(seed: seed)
         spans.enable(seed: random.next(), clock: clock)
-        sampler = TraceSampler(configuration.tracing, seed: random.next(), now: now.instant)
+        sampler.start(configuration.tracing, seed: random.next(), now: now.instant)
     }
 
     /// Makes a span the current one, and returns the previous one. The caller enters that again
@@ -25,22 +25,6 @@ extension NodeContext {
     @inline(__always)
     func enter(callerOf id: CallID) -> OpenSpan? {
         enter(spans.caller(of: id) ?? currentSpan)
-    }
-
-    /// Ends the batch frames, because a frame has only one context.
-    @inline(never)
-    func switchSpan(to span: OpenSpan?) -> OpenSpan? {
-        spans.now = now.instant
-        for peer in peers.all {
-            peer.outbox.closeFrame()
-            peer.outbox.tracer = span.map {
-                FrameTracer(
-                    span: $0, recorder: spans, peer: peer.id, name: peer.name,
-                    address: peer.address, timeout: timeouts.operation)
-            }
-        }
-        defer { currentSpan = span }
-        return currentSpan
     }
 
     /// Returns whether to trace the request at which the `sampler`'s countdown has reached 0.
@@ -101,7 +85,7 @@ extension NodeContext {
     }
 
     private func log(_ name: String, about span: OpenSpan) {
-        guard warnings.admit(name, now: now.instant) != nil else { return }
+        guard admitWarning(name) else { return }
         var event = LogEvent(.info, name, ["operation": .text(span.record.name)])
         if let code = span.record.errorType {
             event.fields.append(.init(name: "code", value: .text(code)))

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// Selects the requests and background tasks that a node traces, within its rate limits.
-package struct TraceSampler {
+package final class TraceSampler {
     /// The reason for a trace. Each has a rate limit of its own, so none can displace another.
     package enum Source: CaseIterable {
         /// A request with a sampled context.
@@ -25,9 +25,7 @@ package struct TraceSampler {
     package private(set) var limited: [Source: UInt64] = [:]
 
     /// Creates a sampler that selects nothing.
-    init() {}
-
-    init(_ settings: NodeTracingSettings, seed: UInt64, now: Instant) {
+    func start(_ settings: NodeTracingSettings, seed: UInt64, now: Instant) {
         (ratio, random) = (settings.sampleRatio, SeededGenerator(seed: seed))
         for source in Source.allCases where ratio > 0 || source == .client {
             let rate = source.isBackground ? Self.backgroundRate : settings.maxTracesPerSecond
@@ -38,7 +36,7 @@ package struct TraceSampler {
 
     /// Restarts the countdown, which has reached 0. Returns false if the rate limit excludes the
     /// request, as it does most selected requests of a busy node.
-    mutating func select(now: Instant) -> Bool {
+    func select(now: Instant) -> Bool {
         restart()
         if budgets[.sampled]?.allowsRequest(now: now) == true { return true }
         limited[.sampled, default: 0] += 1
@@ -47,7 +45,7 @@ package struct TraceSampler {
 
     /// Draws a gap with the mean `1 / ratio`. A fixed gap could always select the same command of a
     /// repeated sequence.
-    private mutating func restart() {
+    private func restart() {
         guard ratio > 0 else {
             countdown = .max
             return
@@ -58,7 +56,7 @@ package struct TraceSampler {
     }
 
     /// Counts a selected request or task, and returns whether it may be traced.
-    mutating func admit(_ source: Source, hasRoom: Bool, now: Instant) -> Bool {
+    func admit(_ source: Source, hasRoom: Bool, now: Instant) -> Bool {
         guard let budget = budgets[source] else { return false }
         guard hasRoom, budget.take(now: now) else {
             limited[source, default: 0] += 1

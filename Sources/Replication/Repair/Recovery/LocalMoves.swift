@@ -5,6 +5,8 @@ package import GrepvineDistCore
 /// A partition that moves here is first copied while this node is only a learner. In the joint
 /// phase this node catches up with the old owners, and reports that once its copy is on disk.
 package struct LocalMoves {
+    /// Whether partitions are moving while this node or one of its sources serves clients.
+    var isUnderLoad = false
     /// The partitions whose next move has this node as its destination.
     private(set) var learning = PartitionSet()
     /// The partitions in `learning` that were copied in full from one owner.

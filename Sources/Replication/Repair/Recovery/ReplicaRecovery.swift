@@ -633,6 +633,8 @@ extension ReplicaRecovery {
 
     /// Retries the moves that have failed. Must be called periodically.
     package mutating func tickMoves(_ context: NodeContext, _ replica: LocalReplica) {
+        replica.moves.isUnderLoad =
+            context.topology?.plan != nil && moves.pacer.isUnderLoad(context)
         if moves.postponed.isEmpty { moves.avoidedSources = [] }
         if !moves.isOutOfSpace || !context.configuration.plantedBugs.contains(.abandonedMoves) {
             moves.postponed = PartitionSet()

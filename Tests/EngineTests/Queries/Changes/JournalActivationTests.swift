@@ -26,7 +26,7 @@ struct JournalActivationTests {
         var states = PartitionStates()
         states.adopt(topology, as: test.node.id)
         test.node.replica.partitions = states
-        test.node.context.topologyVerifiedAt = .start
+        test.node.context.markTopologyVerified()
     }
 
     @Test("the first reader activates all nodes, until the retention after the last has passed")
@@ -60,7 +60,7 @@ struct JournalActivationTests {
     @Test("a journal starts only when the node knows the cluster time")
     func unknownTime() {
         let reader = JournalReader()
-        reader.owner.node.context.time = ClusterTime(at: reader.owner.now)
+        reader.owner.node.context.updateTime { time, _ in time = ClusterTime(at: reader.owner.now) }
         #expect(reader.subscribe()?.status == .closed)
         #expect(!active(reader.cluster)[0])
         reader.owner.learnTime()

@@ -58,7 +58,7 @@ struct FeedFaultTests {
         let split = Topology(
             cluster: base.cluster, clusterID: base.clusterID, epoch: base.epoch, replicas: 1,
             members: base.members, owners: owners, rebalance: base.rebalance)
-        for test in feed.nodes { test.node.context.topology = split }
+        for test in feed.nodes { test.node.context.route(by: split) }
         let cursor = feed.close(feed.open())
         feed.restart(1)
         feed.restart(2)
@@ -141,7 +141,7 @@ struct FeedFaultTests {
         feed.store("a", "2", newer, on: [0, 1])
         feed.run(for: .milliseconds(700))
         // The majority may have begun a new epoch, whose cursors the third node would refuse.
-        feed.nodes[2].node.context.topology = feed.nodes[0].topology
+        feed.nodes[2].node.context.route(by: feed.nodes[0].topology)
         let resumed = feed.open(.cursor(feed.close(first)), at: 2)
         feed.run(for: .seconds(3))
         #expect(first.lines == ["set a"] && resumed.lines.isEmpty)

@@ -17,9 +17,10 @@ struct EpochCheckTests {
         let old = try #require(cluster.nodes[1].topology)
         var state = RebalanceState()
         state.changedAt = Partition.all.map { $0 == Partition(of: "moved") ? 5 : 0 }
-        cluster.nodes[1].node.context.topology = Topology(
-            cluster: old.cluster, clusterID: old.clusterID, epoch: 7, replicas: old.replicas,
-            members: old.members, owners: old.owners, rebalance: state)
+        cluster.nodes[1].node.context.route(
+            by: Topology(
+                cluster: old.cluster, clusterID: old.clusterID, epoch: 7, replicas: old.replicas,
+                members: old.members, owners: old.owners, rebalance: state))
     }
 
     /// The body of a request about `key`, and the body of the reply that rejects it.

@@ -30,7 +30,7 @@ struct TransferPacerTests {
         ])
     func rate(mebibytes: Int, busy: String, milliseconds: Int) {
         let test = TestNode { $0.rebalance.bandwidth = mebibytes << 20 }
-        test.node.context.isServingClients = busy == "receiver"
+        test.node.context.measureLoad(lastServed: busy == "receiver" ? test.now.instant : nil)
         var pacer = TransferPacer()
         for _ in 0..<64 { Self.transfer(Self.page, &pacer, test, isSourceBusy: busy == "source") }
         #expect(Self.delay(pacer, test) == .milliseconds(milliseconds))
@@ -39,7 +39,7 @@ struct TransferPacerTests {
     @Test("a request is charged like the previous page, and refunded if its reply is smaller")
     func estimate() {
         let test = TestNode { $0.rebalance.bandwidth = Self.page }
-        test.node.context.isServingClients = true
+        test.node.context.measureLoad(lastServed: test.now.instant)
         var pacer = TransferPacer()
         Self.transfer(Self.page, &pacer, test)
         let charged = pacer.recordRequest(test.node.context)
