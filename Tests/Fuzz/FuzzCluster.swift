@@ -64,7 +64,7 @@ final class FuzzCluster {
             if account.isToken { account.secretDigest = SHA256.digest(of: Array(token.utf8)) }
             draft.settings.accounts[name] = account.encoded
         }
-        test.change { $0.access.adopt(draft.build(), after: old, $0.context) }
+        test.change { $0.access.adopt(draft.build(), after: old, $0.context, $0.replica) }
     }
 
     func nextSession() -> UInt64 {

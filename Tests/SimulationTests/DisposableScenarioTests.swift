@@ -153,7 +153,7 @@ struct DisposableScenarioTests {
                 for machine in simulator.machines where old.council.contains(machine.id) {
                     simulator.drive(machine.index) { node, _ in
                         // Adopting the topology again keeps the voter from completing the proposal.
-                        node.register.adopt(old, node.context)
+                        node.register.adopt(old, after: old, node.context, node.replica)
                         node.context.vote(votes)
                     }
                 }

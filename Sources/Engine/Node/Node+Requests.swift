@@ -40,17 +40,15 @@ extension Node {
     func startQueuedRequests() {
         let deadline = context.operationDeadline
         while let (next, written) = context.replies.order.takeReady(until: deadline) {
-            guard context.now.instant < next.deadline else {
-                context.reply(.failure(Self.queueTimeout), to: next.id)
-                continue
+            call(in: context.spans.span(of: next.id)) {
+                guard context.now.instant < next.deadline else {
+                    return context.reply(.failure(Self.queueTimeout), to: next.id)
+                }
+                // `written` is the newest version that this connection wrote to the key. Only a
+                // read at ONE needs it: a quorum read never returns an older version.
+                let request = batchLeader(for: next) ?? next.request
+                start(request, next.id, as: next.command, after: written, until: next.deadline)
             }
-            let outer = context.enter(context.spans.span(of: next.id))
-            defer { context.enter(outer) }
-            // `written` is the newest version that this connection wrote to the key. Only a read at
-            // ONE needs it: a quorum read never returns an older version.
-            let request = batchLeader(for: next) ?? next.request
-            start(request, next.id, as: next.command, after: written, until: next.deadline)
-            dispatchEvents()
         }
     }
 
@@ -400,10 +398,7 @@ extension Node {
     /// Starts the next Paxos round of every key that is ready for one.
     func startRounds() {
         while let queue = atomicCommands.proposer.takeReady(replica.store) {
-            let outer = context.enter(queue.span?.isOpen == true ? queue.span : nil)
-            defer { context.enter(outer) }
-            startRound(of: queue)
-            dispatchEvents()
+            call(in: queue.span?.isOpen == true ? queue.span : nil) { startRound(of: queue) }
         }
     }
 
@@ -417,20 +412,16 @@ extension Node {
     /// Continues the postponed work until the time slice is over.
     func resumePostponed() {
         while let (event, span) = context.takePostponed() {
-            let outer = context.enter(span)
-            defer { context.enter(outer) }
-            context.emit(event)
-            dispatchEvents()
+            call(in: span) { context.emit(event) }
         }
     }
 
     /// Starts the transactions that no longer wait for others on this node.
     func startQueuedTransactions() {
         while let (id, request) = transactions.takeReady() {
-            let outer = context.enter(context.spans.span(of: request))
-            defer { context.enter(outer) }
-            transactions.startQueued(id, context, replica)
-            dispatchEvents()
+            call(in: context.spans.span(of: request)) {
+                transactions.startQueued(id, context, replica)
+            }
         }
     }
 
@@ -594,7 +585,7 @@ extension Node {
             case .request(let request, let id, let timeout):
                 handleRequest(request, id, deadline: timeout)
                 dispatchEvents()
-            case .closeGreps: greps.sessionClosed(RequestOrigin.job.session, context)
+            case .closeGreps: greps.sessionClosed(RequestOrigin.job.session, context, replica)
             }
         }
     }

@@ -20,7 +20,7 @@ package final class Node {
     package let started: Instant
 
     // The components. Each changes its own state, the context and the replica, and notifies the
-    // others through `context.events`.
+    // others through `context.emit`. Each has a row in `visitComponents`.
 
     /// Coordinates writes.
     var writes: WritePath
@@ -36,7 +36,7 @@ package final class Node {
     var transactions = TransactionCoordinator()
     /// Ends the promises and transactions of failed proposers (rule C4).
     var promiseResolver = PromiseResolver()
-    private var orphanChunks = OrphanChunkCollector()
+    var orphanChunks = OrphanChunkCollector()
     /// Coordinates batches of documents.
     var ingest = IngestQueue()
     /// Estimates the memory that replies will take.
@@ -192,19 +192,7 @@ package final class Node {
         case .compressed(let result): replica.compress(after: result, context)
         case .credentials(let result):
             if let change = access.handle(result, context) { propose(change) }
-        case .sessionClosed(let session):
-            access.sessionClosed(session)
-            context.spans.sessionClosed(session)
-            greps.sessionClosed(session, context)
-            feeds.sessionClosed(session, context)
-            context.replies.releaseChunkedReads(of: session)
-            ingest.sessionClosed(session)
-            keyspaceQueries.sessionClosed(session)
-            blocked.sessionClosed(session, &tracker, context)
-            transactions.sessionClosed(session, context, replica)
-            pubSub.sessionClosed(session, context)
-            tracker.sessionClosed(session, context)
-            context.releaseMemory(of: session)
+        case .sessionClosed(let session): sessionClosed(session)
         case .resolved(let name, let addresses):
             stepGossip { $0.resolved(name, to: addresses, now: $1, into: &$2) }
         case .seedsDiagnosed(let diagnoses): formation.handleSeedsDiagnosed(diagnoses, context)
@@ -220,6 +208,7 @@ package final class Node {
             publishChanges()
         }
         replica.sendEvictionNotices(context)
+        costlyInvariant(!context.hasEvents, "an event outlives the call that has caused it")
     }
 
     /// Ends a batch of requests and starts the atomic commands that were held back.
@@ -257,6 +246,15 @@ package final class Node {
     @inline(__always)
     func dispatchEvents() {
         if context.hasNewEvents { context.deliverEvents { dispatch($0) } }
+    }
+
+    /// Makes a call within a span, and delivers the events that it causes.
+    @inline(__always)
+    func call(in span: OpenSpan?, _ body: () -> Void) {
+        let outer = context.enter(span)
+        body()
+        dispatchEvents()
+        context.enter(outer)
     }
 
     private func dispatch(_ event: ComponentEvent) {
@@ -402,114 +400,40 @@ extension Node {
 extension Node {
     /// When the runtime must next deliver `.wake`. Any event can change this time.
     package var nextWake: Instant {
-        if hasFeedWork || !context.slice.deferred.isEmpty { return context.now.instant }
+        guard context.slice.deferred.isEmpty else { return context.now.instant }
         // Compare in pairs, because `min` with more than three arguments allocates.
-        var next = min(context.gossip.nextWake, context.timers.next)
-        next = min(next, min(reads.nextWake(context), nextIngestStep))
-        next = min(next, min(jobs.nextWake(context), atomicCommands.nextWake))
-        next = min(next, min(recovery.nextWake, antiEntropy.nextWake))
-        next = min(next, blocked.nextWake(tracker, now: context.now.instant))
-        next = min(next, journalService.nextWake(now: context.now.instant))
-        next = min(next, min(writes.nextWake(context), rebalancer.nextWake))
-        return min(next, min(nextMaintenance, replica.maintenance.nextSliceAt))
+        var earliest = EarliestWake(time: min(context.gossip.nextWake, context.timers.next))
+        visitComponents(with: &earliest)
+        return min(earliest.time, min(nextMaintenance, replica.maintenance.nextSliceAt))
     }
 
-    func wake() {
-        if nextMaintenance != .start, nextMaintenance <= context.now.instant {
+    private func wake() {
+        let now = context.now.instant
+        if nextMaintenance != .start, nextMaintenance <= now {
             context.updateGossip { $0.recordSchedulingDelay($1 - nextMaintenance, now: $1) }
         }
-        if context.gossip.nextWake <= context.now.instant {
-            stepGossip { $0.wake(now: $1, into: &$2) }
-        }
-        writes.wake(context)
-        reads.wake(context, replica)
+        if context.gossip.nextWake <= now { stepGossip { $0.wake(now: $1, into: &$2) } }
         dispatchEvents()
-        for deadline in context.timers.takeDue(at: context.now.instant) {
-            dispatch(deadline)
-            dispatchEvents()
-        }
+        // Postponed work comes before new work, which could use up every time slice.
         resumePostponed()
-        atomicCommands.wake(context, replica)
-        blocked.wake(&tracker, context)
-        dispatchEvents()
-        advanceIngest()
-        reads.hedgeIfDue(context, replica)
-        clockSync.wake(context, replica)
-        dispatchEvents()
-        recovery.wake(context, replica)
-        if rebalancer.nextWake <= context.now.instant { stepRebalance() }
-        if jobs.nextWake(context) <= context.now.instant { stepJobs() }
-        if journalService.nextWake(now: context.now.instant) <= context.now.instant {
-            journalService.wake(context, replica)
-            dispatchEvents()
-        }
-        if antiEntropy.nextWake <= context.now.instant { antiEntropy.wake(context, replica) }
-        if replica.maintenance.nextSliceAt <= context.now.instant {
-            replica.continueMaintenance(context)
-        }
-        if nextMaintenance <= context.now.instant { tick() }
+        var wake = WakeCall()
+        visitComponents(with: &wake)
+        // Timers come after the fast paths, whose fallbacks add timers that are already due.
+        for timer in context.timers.takeDue(at: now) { call(in: nil) { dispatch(timer) } }
+        if replica.maintenance.nextSliceAt <= now { replica.continueMaintenance(context) }
+        if nextMaintenance <= now { tick() }
         if isBatching, hasFeedWork { stepFeeds() }
     }
 
-    /// The periodic work.
+    /// The periodic work. The context and the replica come first, so that the components see the
+    /// current load, lease and changes.
     private func tick() {
         nextMaintenance = context.now.instant + .milliseconds(100)
-        replica.beginMaintenance(context)
-        context.readReports.send(context)
-        replica.requestRoom(context)
-        replica.compress(after: nil, context)
-        replica.persistProgress(context)
-        reporter.tick(context, replica)
-        indexer.tick(context, replica)
-        memoryMonitor.tick(context, replica)
-        readWindow.tick(context.metrics.reads, at: context.now.instant)
-        tickRebalancing()
-        clockSync.detectSilentPeers(
-            hasRequests: context.isServingClients || atomicCommands.hasForwarded,
-            context)
-        atomicCommands.abandonSilentProposers(context, replica)
-        access.tick(context)
-        context.tickSpans()
-        context.hotKeys.tick(at: context.now.instant)
-        jobs.tick(context, replica)
-        jobs.stepCompaction(&antiEntropy, handoff, context, replica)
-        performJobActions()
-        handoff.tick(context, replica)
-        dispatchEvents()
-        replica.checkIsolation(context)
-        for (index, peer) in context.peers.all.map(\.id).enumerated() {
-            let (hint, awaits) = (handoff.targets[peer]?.oldest, antiEntropy.awaitsRepair(of: peer))
-            context.updateLag(ofPeer: index, oldestHint: hint, awaitsRepair: awaits)
-        }
-        antiEntropy.reportLaggingOwners(context)
-        antiEntropy.catchUp(context, replica)
-        writes.releaseSpareCapacity()
-        reads.releaseSpareCapacity()
-        atomicCommands.proposer.releaseSpareCapacity()
-        context.replies.order.releaseSpareCapacity()
-        context.replies.sizes.forget()
-        for read in replica.takeOverdueReads(context) { answer(read) }
-        promiseResolver.tick(atomicCommands.proposer, context, replica)
-        orphanChunks.tick(context, replica)
-        replica.replyCache.expire(now: context.now.instant)
-        transactions.tick(context)
-        blocked.tick(&tracker, context, replica)
-        journalService.tick(context, replica)
-        feeds.tick(context)
+        context.tick(lastServed: antiEntropy.lastServed)
+        replica.tick(context)
         distributeChanges()
-        holders.tick(context, replica)
-        tracker.tick(context)
-        pubSub.tick(context, replica)
         dispatchEvents()
-        antiEntropy.expireExchanges(context, replica)
-        tombstoneGC.handleRoundTimeouts(context, replica)
-        if tombstoneGC.isPollDue(context, replica) {
-            tombstoneGC.startPoll(from: watermark, context, replica)
-        }
-        if context.configuration.plantedBugs.contains(.ageBasedPurge) {
-            tombstoneGC.purgeByAge(context, replica)
-        }
-        antiEntropy.scrub(context, replica)
+        callComponents(.tick)
     }
 
     private func dispatch(_ deadline: TimerEvent) {
@@ -520,7 +444,7 @@ extension Node {
         case .atomicCommandRetry(let key): atomicCommands.proposer.endBackoff(key)
         case .intentReleases: transactions.continueReleases(context, replica)
         case .transactionRetry(let id): transactions.resumeTransaction(id, context, replica)
-        case .pubSub(let number): pubSub.finish(number, context)
+        case .pubSub(let number): pubSub.handleTimeout(number, context)
         case .flush(let number): flushes.handleTimeout(number, context, replica)
         case .pull(let id): recovery.handlePullTimeout(id, context, replica)
         case .fetch(let name): antiEntropy.resumeFetch(name, context, replica)
@@ -532,7 +456,7 @@ extension Node {
         case .keyring(let id): keyring.handleTimeout(id, context)
         case .formation: handleFormationTimer()
         case .recovery:
-            register.tick(context)
+            register.tick(context, replica)
             if context.topologyVerifiedAt != nil { recovery.resume(context, replica) }
         }
     }
@@ -580,32 +504,17 @@ extension Node {
         guard let span = server ?? context.caller(ofReply: kind, body, envelope) else {
             return IncomingMessage(kind, body, envelope).deliver(to: self)
         }
-        let outer = context.enter(span)
-        let isValid = IncomingMessage(kind, body, envelope).deliver(to: self)
-        dispatchEvents()
-        context.enter(outer)
+        var isValid = false
+        call(in: span) { isValid = IncomingMessage(kind, body, envelope).deliver(to: self) }
         if let server, !server.isKept { server.end(isValid ? nil : .badRequest) }
         return isValid
     }
 }
 
-/// Handling of established and broken peer connections.
+/// Connections that open and close.
 extension Node {
     func linkUp(_ peer: NodeID, protocolVersion version: UInt16) {
-        guard context.linkUp(peer, protocolVersion: version) else { return }
-        journalService.linkUp(peer, context)
-        reporter.linkUp(peer, context, replica)
-        rebalancer.linkUp(peer, context)
-        clockSync.linkUp(peer, context)
-        keyring.linkUp(peer, context)
-        pubSub.sendStatus(to: peer, context)
-        jobs.linkUp(peer, context)
-        formation.linkUp(peer, context)
-        guard context.topology != nil else { return }
-        recovery.resume(context, replica)
-        replica.partitions.compareSoon()
-        antiEntropy.linkUp(peer, context)
-        handoff.linkUp(peer, context)
+        if context.linkUp(peer, protocolVersion: version) { callComponents(.linkUp(peer)) }
     }
 
     /// Restarts anti-entropy and hinted handoff for a peer that was considered dead and is alive
@@ -615,11 +524,9 @@ extension Node {
         if let index = context.peers.position(of: peer) {
             context.peers.all[index].health = PeerHealth()
         }
-        guard context.topology != nil else { return }
-        replica.partitions.compareSoon()
-        antiEntropy.linkDown(peer)
-        antiEntropy.linkUp(peer, context)
-        handoff.linkUp(peer, context)
+        antiEntropy.linkDown(peer, context, replica)
+        antiEntropy.linkUp(peer, context, replica)
+        handoff.linkUp(peer, context, replica)
     }
 
     /// Marks a peer as disconnected and immediately fails or reroutes everything that is waiting
@@ -632,27 +539,16 @@ extension Node {
 
     /// Fails or reroutes everything that is waiting for a peer.
     func stopWaiting(for peer: NodeID) {
-        formation.linkDown(peer)
-        recovery.linkDown(peer)
-        rebalancer.linkDown(peer)
-        antiEntropy.linkDown(peer)
-        handoff.linkDown(peer)
-        writes.fallBackAll(context)
-        reads.fallBackAll(context, replica)
-        reads.linkDown(peer, context, replica)
-        writes.linkDown(peer, context, replica)
-        promiseResolver.linkDown(peer)
-        atomicCommands.linkDown(peer, context, replica)
-        flushes.linkDown(peer, context, replica)
-        greps.linkDown(peer, context, replica)
-        keyspaceQueries.linkDown(peer, context, replica)
-        journalService.linkDown(peer, context)
-        feeds.linkDown(peer)
-        keyring.linkDown(peer, context)
-        statusQueries.linkDown(peer, context)
-        pubSub.linkDown(peer, context)
-        recovery.startPulls(context, replica)
+        callComponents(.linkDown(peer))
         context.spans.linkDown(peer)
+    }
+
+    private func sessionClosed(_ session: UInt64) {
+        context.spans.sessionClosed(session)
+        context.replies.releaseChunkedReads(of: session)
+        callComponents(.sessionClosed(session))
+        // This comes last, because it also releases what the components have not.
+        context.releaseMemory(of: session)
     }
 }
 
@@ -736,46 +632,27 @@ extension Node {
         // The masters of the old topology publish the events that were stored under it.
         distributeChanges()
         keyspaceQueries.recordMasters(of: changed, context, replica)
+        // Fast-path writes and batch frames belong to the old owners and the old epoch.
         writes.fallBack(in: changed, context)
         for peer in context.peers.all { peer.outbox.closeFrame() }
-        register.adopt(new, context)
-        formation.adopt(new, context, replica)
+        formation.switchTopology(to: new, context, replica)
         // Peers get the topology before any request that was routed by it (rule M1).
         let message = TopologyMessage(new).encoded()
         for peer in context.peers.all where peer.isConnected {
             _ = context.send(.topology, context.nextID(), message, to: peer.id)
-            // A comparison in every epoch of a plan would keep any from finishing.
-            if old == nil || new.plan == nil { antiEntropy.linkUp(peer.id, context) }
         }
-        journalService.adopt(after: old, context, replica)
+        journalService.switchTopology(after: old, context, replica)
         let emptied = replica.applyResets(of: new, after: old, context)
         for partition in emptied { journalService.raiseFloor(of: partition, context) }
         if !emptied.isEmpty { tracker.invalidateAll() }
         context.applySettings(of: new, after: old, replica)
         replica.partitions.lease.adopt(new, after: old, context)
-        if !replica.partitions.lease.isHeld { clockSync.pollSoon() }
-        recovery.adopt(new, after: old, changed: changed, context, replica)
-        rebalancer.adopt(new, after: old, context)
-        reroute(changed)
-        pubSub.publishKeyEvents(context, replica)
-        access.adopt(new, after: old, context)
+        // Work continues only when all components know the new owners.
+        callComponents(.adopt(new, after: old))
+        callComponents(.reroute(changed))
         formation.updateMetadata(context, replica)
         reporter.broadcastIfChanged(context, replica)
         context.emit(.transfersAdvanced)
-    }
-
-    /// Continues the work in flight on partitions whose owners have changed.
-    private func reroute(_ changed: PartitionSet) {
-        tombstoneGC.reroute(changed, context)
-        antiEntropy.reroute(changed, context)
-        handoff.reroute(changed, context)
-        writes.reroute(changed, context, replica)
-        reads.reroute(changed, context, replica)
-        atomicCommands.reroute(changed, context, replica)
-        greps.reroute(context, replica)
-        keyspaceQueries.reroute(context, replica)
-        flushes.reroute(context, replica)
-        tracker.reroute(changed)
     }
 
     /// Forms a cluster if possible, and requests the topology from members that have a newer one.
@@ -821,7 +698,7 @@ extension Node {
         // Announce that the old identity leaves, and close the connections made under it.
         stepGossip { $0.leave(now: $1, into: &$2) }
         context.perform(.peers([]))
-        for peer in context.peers.all { pubSub.linkDown(peer.id, context) }
+        for peer in context.peers.all { pubSub.linkDown(peer.id, context, replica) }
         var configuration = configuration
         configuration.keyring = keyring.ring
         let retired = replica.retire()
@@ -884,18 +761,9 @@ extension Node {
         tracker.invalidateAll()
     }
 
-    /// Periodic work for moves and for changes of the topology.
-    private func tickRebalancing() {
-        context.measureLoad(lastServed: antiEntropy.lastServed)
-        register.tick(context)
-        rebalancer.tick(context)
-        replica.partitions.lease.update(context)
-        splitBrain.tick(context)
-        formation.updateViewOfSeeds(context)
-        recovery.tickMoves(context, replica)
-        dispatchEvents()
-        stepRebalance()
-        dispatchEvents()
+    /// Advances the change of the topology, and ends the last stage of a shrinking cluster.
+    func tickRebalancing() {
+        call(in: nil) { stepRebalance() }
         if context.mayBecomeSoleOwner(replica), !hasRequestsInFlight { context.becomeSoleOwner() }
         let mayShutDown = rebalancer.mayShutDown(hasGreps: !greps.streams.isEmpty, context)
         guard mayShutDown, replica.moves.dropCount == 0, let members = topology?.members else {
@@ -910,7 +778,7 @@ extension Node {
         var flags = recovery.reportFlags(replica)
         if formation.wantsToJoin(context) { flags.insert(.wantsToJoin) }
         if isStopping { flags.insert(.isStopping) }
-        rebalancer.wake(reporting: RebalanceReport(flags, context, replica), context)
+        rebalancer.announce(RebalanceReport(flags, context, replica), context)
         defer { access.changes.confirm(by: rebalancer.reports, context) }
         guard register.isIdle(context), let next = rebalancer.nextTopology(context) else { return }
         guard next.epoch != context.epoch + 1 else {

@@ -294,7 +294,9 @@ extension GrepCoordinator {
     }
 
     /// Closes all streams of a disconnected client.
-    package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
+    package mutating func sessionClosed(
+        _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         for stream in orderedStreams where stream.session == session {
             closeStream(stream.id, context)
         }
@@ -481,7 +483,9 @@ extension GrepCoordinator {
     }
 
     /// Resumes the searches that have waited for the topology that the node has just adopted.
-    package mutating func reroute(_ context: NodeContext, _ replica: LocalReplica) {
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         for id in searchIDs(where: { $0.canResume(in: context.epoch) }) {
             resumeDeferredSearch(id, context, replica)
         }

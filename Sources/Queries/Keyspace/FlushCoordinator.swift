@@ -60,7 +60,7 @@ package struct FlushCoordinator {
         pending[flushID] = PendingFlush(
             request: request, onlyDatabase: onlyDatabase, asked: [context.id],
             acknowledged: [context.id], deadline: context.now.instant + context.timeouts.operation)
-        context.schedule(.flush(flushID), after: context.timeouts.retry)
+        context.schedule(.flush(FlushID(flushID)), after: context.timeouts.retry)
         // A single node completes both phases in this call.
         if reachable != [context.id] {
             replica.flushFences.set(isRaised: true, flushID, of: context.id, context)
@@ -124,7 +124,9 @@ package struct FlushCoordinator {
     }
 
     /// Judges the flushes in progress by the topology that the node has just adopted.
-    package mutating func reroute(_ context: NodeContext, _ replica: LocalReplica) {
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         for flushID in pending.keys.sorted() { advanceFlush(flushID, context, replica) }
     }
 
@@ -203,8 +205,9 @@ package struct FlushCoordinator {
     /// a majority of every partition's owners has replied; the others learn of the flush later.
     /// Otherwise the flush fails at its deadline.
     package mutating func handleTimeout(
-        _ flushID: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: FlushID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let flushID = timer.number
         pending[flushID]?.isOverdue = true
         advanceFlush(flushID, context, replica)
         guard let flush = pending[flushID] else { return }
@@ -212,7 +215,7 @@ package struct FlushCoordinator {
         guard flush.isOverdue, flush.deadline <= context.now.instant else {
             let next = context.now.instant + context.timeouts.retry
             return context.timers.add(
-                .flush(flushID), due: flush.isOverdue ? min(next, flush.deadline) : next)
+                .flush(FlushID(flushID)), due: flush.isOverdue ? min(next, flush.deadline) : next)
         }
         pending[flushID] = nil
         replica.flushFences.set(isRaised: false, flushID, of: context.id, context)
@@ -239,7 +242,7 @@ package struct FlushCoordinator {
             else {
                 pending[flushID]?.waiting.insert(peer)
                 pending[flushID]?.deadline = context.now.instant
-                handleTimeout(flushID, context, replica)
+                handleTimeout(FlushID(flushID), context, replica)
                 continue
             }
             advanceFlush(flushID, context, replica)

@@ -154,7 +154,9 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Resumes the shares that have waited for the topology that the node has just adopted.
-    package mutating func reroute(_ context: NodeContext, _ replica: LocalReplica) {
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         endWaits(where: { $0.canResume(in: context.epoch) }, context, replica)
     }
 
@@ -478,7 +480,9 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Abandons the requests for statistics of a closed connection.
-    package mutating func sessionClosed(_ session: UInt64) {
+    package mutating func sessionClosed(
+        _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         steps = steps.filter { $1.query.request.session != session || $1.query.statistics == nil }
     }
 }

@@ -27,10 +27,11 @@ package struct StatusQueries {
             return context.reply(Self.disconnected(context.configuration.name), to: request)
         }
         pending[id] = (request, member)
-        context.timers.add(.statusQuery(id), due: context.now.instant + Self.timeout)
+        context.timers.add(.statusQuery(StatusQueryID(id)), due: context.now.instant + Self.timeout)
     }
 
-    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         for id in pending.keys.sorted() where pending[id]?.member == peer {
             finish(id, Self.disconnected(context.configuration.name), context)
         }
@@ -40,8 +41,10 @@ package struct StatusQueries {
         .failure(GrepvineFailure(.unavailable, "\(node) has no connection to it"))
     }
 
-    package mutating func handleTimeout(_ id: UInt64, _ context: NodeContext) {
-        finish(id, .failure(GrepvineFailure(.timedOut, "no reply within \(Self.timeout)")), context)
+    package mutating func handleTimeout(_ id: StatusQueryID, _ context: NodeContext) {
+        finish(
+            id.number, .failure(GrepvineFailure(.timedOut, "no reply within \(Self.timeout)")),
+            context)
     }
 
     package mutating func finish(

@@ -36,7 +36,7 @@ package struct AtomicCommandCoordinator {
     package var count: Int { proposer.count + forwarded.count }
     package var hasForwarded: Bool { forwarded.count > 0 }
     var forwardedBytes: Int { forwarded.bytes }
-    package var nextWake: Instant { forwarded.nextCheck }
+    package func nextWake(_ context: NodeContext) -> Instant { forwarded.nextCheck }
 
     // MARK: Forwarding
 
@@ -255,9 +255,10 @@ package struct AtomicCommandCoordinator {
 
     /// Gives up on a silent proposer as soon as new commands avoid it, because those wait behind
     /// their connection's earlier commands on the same key.
-    package mutating func abandonSilentProposers(
+    package mutating func tick(
         _ context: NodeContext, _ replica: LocalReplica
     ) {
+        proposer.releaseSpareCapacity()
         let now = context.now.instant
         guard hasForwarded, nextEarlyRecovery <= now else { return }
         let silent = context.peers.all.filter(\.health.isSilent).map(\.id)

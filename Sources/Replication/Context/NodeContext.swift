@@ -59,7 +59,7 @@ package final class NodeContext {
     /// Effects waiting for the runtime to perform them.
     package private(set) var effects: [NodeEffect] = []
     package let replies: ClientReplies
-    package let readReports = ReadReportBuffer()
+    let readReports = ReadReportBuffer()
     /// Notifications between components. Those before `firstNewEvent` are being delivered.
     private var events: [ComponentEvent] = []
     private var firstNewEvent = 0
@@ -289,8 +289,17 @@ extension NodeContext {
         change(&gossip, now.instant)
     }
 
-    /// Updates `isServingClients`. `lastServed` is when this node last served as a replica.
-    package func measureLoad(lastServed: Instant?) {
+    /// The periodic work. `lastServed` is when this node last served as a replica.
+    package func tick(lastServed: Instant?) {
+        measureLoad(lastServed: lastServed)
+        tickSpans()
+        hotKeys.tick(at: now.instant)
+        replies.order.releaseSpareCapacity()
+        replies.sizes.forget()
+    }
+
+    /// Updates `isServingClients`.
+    func measureLoad(lastServed: Instant?) {
         let served =
             metrics.reads.hits &+ metrics.reads.misses &+ metrics.writes &+ metrics.atomicCommands
         isServingClients =

@@ -37,27 +37,27 @@ package final class Timers {
 /// Identifies the work to resume when a timer fires. Timers are never cancelled, so that work may
 /// already have finished.
 package enum TimerEvent {
-    case write(UInt64)
-    case read(UInt64)
+    case write(WriteID)
+    case read(ReadID)
     /// Resends a write to the replicas that rejected it because of a Paxos promise, which may have
     /// ended by now.
-    case writeRetry(UInt64)
+    case writeRetry(WriteID)
     /// Retries the atomic commands on a key after they were preempted.
     case atomicCommandRetry(GrepvineKey)
     /// Restarts a transaction.
     case transactionRetry(TransactionID)
     /// The next step of `IntentReleases`.
     case intentReleases
-    case flush(UInt64)
-    case pubSub(UInt64)
-    case pull(UInt64)
+    case flush(FlushID)
+    case pubSub(PubSubRequestID)
+    case pull(PullID)
     case fetch(AntiEntropyExchangeID)
     case grepStream(GrepStreamID)
     case deferredSearch(SearchID)
     case localSearch(LocalSearchID)
     case keyspaceStep(KeyspaceStepID)
-    case statusQuery(UInt64)
-    case keyring(UInt64)
+    case statusQuery(StatusQueryID)
+    case keyring(KeyringRequestID)
     case formation
     case recovery
 }

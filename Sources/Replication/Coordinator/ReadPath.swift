@@ -36,7 +36,7 @@ package struct ReadPath: ~Copyable {
 
     package var count: Int { generalPath.count + fastPath.count }
 
-    package mutating func releaseSpareCapacity() {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         fastPath.releaseSpareCapacity()
         generalPath.releaseSpareCapacity()
     }
@@ -86,7 +86,7 @@ package struct ReadPath: ~Copyable {
         }
         bytesHeld += read.bytes
         generalPath[id] = read
-        context.timers.add(.read(id), due: context.now.instant + context.timeouts.retry)
+        context.timers.add(.read(ReadID(id)), due: context.now.instant + context.timeouts.retry)
         sendRequests(requests, for: id, context, replica)
         scheduleHedge(of: id, context)
     }
@@ -211,7 +211,7 @@ package struct ReadPath: ~Copyable {
         guard let isOverdue = generalPath[id]?.isOverdue(context) else { return }
         // Do not trust a reply after the deadline: this node may have been paused, and the replica
         // may have lost its data since.
-        guard !isOverdue else { return handleTimer(id, context, replica) }
+        guard !isOverdue else { return handleTimer(ReadID(id), context, replica) }
         // The replica is in another epoch. The read restarts when this node adopts that epoch, and
         // is hedged or resent if the replica is behind (rule M1).
         guard var reply else { return }
@@ -310,8 +310,9 @@ package struct ReadPath: ~Copyable {
     /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
     /// deadline.
     package mutating func handleTimer(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: ReadID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = timer.number
         guard let read = generalPath[id] else { return }
         if read.isOverdue(context) {
             if let step = generalPath[id]?.coordinator.timeOut() {
@@ -320,7 +321,8 @@ package struct ReadPath: ~Copyable {
             return
         }
         let (now, next) = (context.now.instant, context.now.instant + context.timeouts.retry)
-        context.timers.add(.read(id), due: now < read.deadline ? min(read.deadline, next) : next)
+        context.timers.add(
+            .read(ReadID(id)), due: now < read.deadline ? min(read.deadline, next) : next)
         generalPath[id]?.startedAt = nil
         for request in read.outstanding { context.recordTimeout(of: request.owner) }
         if let step = generalPath[id]?.coordinator.abortOnConflict(), step != .wait {
@@ -340,6 +342,8 @@ package struct ReadPath: ~Copyable {
     package mutating func linkDown(
         _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        // Only the general path can do without a reply, so it takes over first.
+        while let oldest = fastPath.oldest { fallBack(oldest, context, replica) }
         for id in generalPath.keys.sorted()
         where generalPath[id]?.outstanding.contains(where: { $0.owner == owner }) == true {
             fail(.unreachable, of: id, from: owner, context, replica)
@@ -413,7 +417,7 @@ package struct ReadPath: ~Copyable {
         hedging.timers.add(id, deadline: context.now.instant + tailLatency)
     }
 
-    package mutating func hedgeIfDue(_ context: NodeContext, _ replica: LocalReplica) {
+    private mutating func hedgeIfDue(_ context: NodeContext, _ replica: LocalReplica) {
         for id in hedging.timers.popExpired(until: context.now.instant) {
             hedgeIfDue(id, context, replica)
         }
@@ -695,7 +699,7 @@ extension ReadPath {
     ) {
         guard let read = generalPath[id] else { return }
         guard context.now.instant < read.deadline else {
-            return handleTimer(id, context, replica)
+            return handleTimer(ReadID(id), context, replica)
         }
         var result = result
         switch (read.purpose, result) {
@@ -1093,7 +1097,7 @@ extension ReadPath {
     }
 
     /// Moves reads that have waited for the retry interval to the general path, which retries each
-    /// of them individually.
+    /// of them individually, and hedges the slow ones.
     package mutating func wake(
         _ context: NodeContext, _ replica: LocalReplica
     ) {
@@ -1102,11 +1106,7 @@ extension ReadPath {
             recordTimeout(of: fastPath[oldest], context)
             fallBack(oldest, context, replica)
         }
-    }
-
-    /// Moves all fast-path reads to the general path, after a connection failure.
-    package mutating func fallBackAll(_ context: NodeContext, _ replica: LocalReplica) {
-        while let oldest = fastPath.oldest { fallBack(oldest, context, replica) }
+        hedgeIfDue(context, replica)
     }
 
     /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.

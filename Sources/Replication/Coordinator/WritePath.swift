@@ -28,7 +28,7 @@ package struct WritePath: ~Copyable {
         generalPath.hasWaitingClients || fastPath.contains { !$0.hasReplied }
     }
 
-    package mutating func releaseSpareCapacity() {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         fastPath.releaseSpareCapacity()
         generalPath.releaseSpareCapacity()
     }
@@ -126,7 +126,7 @@ package struct WritePath: ~Copyable {
         }
         let id = context.nextID()
         generalPath.insert(write, id)
-        context.timers.add(.write(id), due: context.now.instant + context.timeouts.retry)
+        context.timers.add(.write(WriteID(id)), due: context.now.instant + context.timeouts.retry)
         send(id, to: owners, isFirst: true, context, replica)
     }
 
@@ -213,7 +213,7 @@ package struct WritePath: ~Copyable {
         generalPath.update(id) { ($0.isResendScheduled, $0.resends) = (true, write.resends + 1) }
         let delay = context.quorumRoundTrip * (1 << min(write.resends, 8))
         let limit = max(context.timeouts.retry / 8, context.quorumRoundTrip)
-        context.schedule(.writeRetry(id), after: min(delay, limit))
+        context.schedule(.writeRetry(WriteID(id)), after: min(delay, limit))
         guard !write.hasReplied, write.purpose.kind != .committed,
             write.resends % 20 == (write.coordinator.isWeak ? 19 : 3)
         else { return }
@@ -224,8 +224,9 @@ package struct WritePath: ~Copyable {
     /// Resends a write to the replicas at which a promise blocked it, and checks again for a
     /// conflict. By now the promises may have ended, or a majority may hold a newer write.
     package mutating func handleResendTimer(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: WriteID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = timer.number
         let owners = generalPath.update(id) { write in
             write.isResendScheduled = false
             let owners = write.coordinator.promised
@@ -277,8 +278,9 @@ package struct WritePath: ~Copyable {
     /// Handles a write's retry timer: resends the record to the replicas that have not acknowledged
     /// it, which is idempotent. At the deadline, the write fails and is retired.
     package mutating func handleTimer(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: WriteID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = timer.number
         guard let write = generalPath[id] else { return }
         if write.deadline <= context.now.instant {
             if let step = generalPath.update(id, { $0.coordinator.fail() }) {
@@ -287,7 +289,8 @@ package struct WritePath: ~Copyable {
             return retire(id, context, replica)
         }
         let interval = context.timeouts.retry
-        context.timers.add(.write(id), due: min(write.deadline, context.now.instant + interval))
+        context.timers.add(
+            .write(WriteID(id)), due: min(write.deadline, context.now.instant + interval))
         _ = generalPath.update(id) { $0.startedAt = nil }
         let overloaded = write.coordinator.overloadedOwners
         let missing = write.coordinator.missing.filter { !overloaded.contains($0) }
@@ -302,6 +305,8 @@ package struct WritePath: ~Copyable {
     package mutating func linkDown(
         _ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        // Only the general path can do without a reply, so it takes over first.
+        while let oldest = fastPath.oldest { fallBack(oldest, context) }
         for id in generalPath.ids where generalPath[id]?.coordinator.owners.contains(owner) == true
         {
             handleWriteReply(.lost, of: id, from: owner, context, replica)
@@ -468,7 +473,7 @@ extension WritePath {
         let attempt = context.nextID()
         generalPath.insert(write, attempt)
         let due = min(write.deadline, context.now.instant + context.timeouts.retry)
-        context.timers.add(.write(attempt), due: due)
+        context.timers.add(.write(WriteID(attempt)), due: due)
         send(attempt, to: owners, isFirst: false, context, replica)
     }
 }
@@ -970,23 +975,18 @@ extension WritePath {
         }
         let id = fastPath.id(at: index)
         generalPath.insert(pending, id)
-        context.timers.add(.write(id), due: write.startedAt + context.timeouts.retry)
+        context.timers.add(.write(WriteID(id)), due: write.startedAt + context.timeouts.retry)
         fastPath.finish(at: index)
     }
 
     /// Moves writes that have waited for the retry interval to the general path, which resends each
     /// of them individually. Those that only lagging replicas lack become hints instead.
-    package mutating func wake(_ context: NodeContext) {
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         let cutoff = context.now.instant - context.timeouts.retry
         while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
             if !retireIfOnlyLaggingRemain(oldest, context) { fallBack(oldest, context) }
         }
         missed.handOff(context)
-    }
-
-    /// Moves all fast-path writes to the general path, after a connection failure.
-    package mutating func fallBackAll(_ context: NodeContext) {
-        while let oldest = fastPath.oldest { fallBack(oldest, context) }
     }
 
     /// When the oldest fast-path write reaches the retry timeout.

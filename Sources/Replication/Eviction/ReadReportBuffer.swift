@@ -7,7 +7,7 @@ import GrepvineTransport
 ///
 /// Only writes make an owner evict, so a report is due after a number of written bytes, and needs
 /// no timer besides the node's tick.
-package final class ReadReportBuffer {
+final class ReadReportBuffer {
     /// Items in the format of a `versionBatch` frame, with the partition in place of a request ID.
     private var items: [UInt8] = []
     /// A direct-mapped table of the keys in `items`: a hash, with a count in its lowest two bits.
@@ -73,7 +73,7 @@ package final class ReadReportBuffer {
 
     /// Sends the reports, best effort.
     @inline(never)
-    package func send(_ context: NodeContext) {
+    func send(_ context: NodeContext) {
         guard !isEmpty, let topology = context.topology else { return }
         let reports = takeReports(from: context.id, in: topology)
         guard !context.configuration.plantedBugs.contains(.unreportedReads) else { return }

@@ -15,8 +15,12 @@ package struct ClockSkewMonitor {
 
     package init() {}
 
-    /// Asks all peers again at the next `wake`.
-    package mutating func pollSoon() { nextPoll = .start }
+    /// Asks all peers again at the next `wake` if this node needs a lease from the new council.
+    package mutating func adopt(
+        _ new: Topology, after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        if !replica.partitions.lease.isHeld { nextPoll = .start }
+    }
 }
 
 /// Members follow the time of the majority, so the cluster tolerates a wrong clock
@@ -62,7 +66,7 @@ extension ClockSkewMonitor {
             && !context.isDelivering(peer.id)
     }
 
-    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         pending[peer] = nil
         requestTime(from: peer, context)
     }

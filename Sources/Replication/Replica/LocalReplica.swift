@@ -428,6 +428,18 @@ extension LocalReplica {
         maintenance.beginCycle(&store, context)
     }
 
+    /// The periodic work.
+    package func tick(_ context: NodeContext) {
+        beginMaintenance(context)
+        context.readReports.send(context)
+        requestRoom(context)
+        compress(after: nil, context)
+        persistProgress(context)
+        partitions.lease.update(context)
+        checkIsolation(context)
+        replyCache.expire(now: context.now.instant)
+    }
+
     /// Lets a starting node evict as soon as the members' reports allow it. The node may be full,
     /// and ready before its next tick.
     package func resumeEviction(_ context: NodeContext) {

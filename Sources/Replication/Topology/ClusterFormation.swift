@@ -130,7 +130,7 @@ package struct ClusterFormation {
 
     /// Gossips the hash of the live seed nodes outside this node's cluster, for `seedClusters`.
     /// Must be called periodically.
-    package mutating func updateViewOfSeeds(_ context: NodeContext) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         guard let cluster = context.topology?.clusterID else { return }
         let outside = context.gossip.seedMembers.filter {
             $0.liveness.isLive && $0.metadata.clusterID != cluster
@@ -268,11 +268,10 @@ extension ClusterFormation {
     }
 
     /// Replaces the topology by one that `accepts` has approved.
-    package mutating func adopt(
-        _ new: Topology, _ context: NodeContext, _ replica: LocalReplica
+    package mutating func switchTopology(
+        to new: Topology, _ context: NodeContext, _ replica: LocalReplica
     ) {
         if let old = context.topology {
-            invariant(new.epoch > old.epoch, rule: "P3", "epoch \(new.epoch) follows \(old.epoch)")
             invariant(
                 new.clusterID.high == old.clusterID.high, rule: "P5",
                 "a member of \(old.clusterID) takes its data to \(new.clusterID)")
@@ -347,7 +346,7 @@ extension ClusterFormation {
     /// Allows an immediate new topology request to the peer, after it has replied or disconnected.
     package mutating func stopWaiting(for peer: NodeID) { lastPullAt[peer] = nil }
 
-    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         if context.topology == nil {
             pullNewerTopology(context)
         } else {
@@ -355,7 +354,8 @@ extension ClusterFormation {
         }
     }
 
-    package mutating func linkDown(_ peer: NodeID) { stopWaiting(for: peer) }
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    { stopWaiting(for: peer) }
 
     /// Pulls the topology from a member that announces a newer epoch.
     package mutating func handleTopologyAnnouncement(

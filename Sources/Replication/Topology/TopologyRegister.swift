@@ -39,9 +39,11 @@ package struct TopologyRegister {
     }
 
     /// Abandons the round for the epoch that has just been decided.
-    package mutating func adopt(_ new: Topology, _ context: NodeContext) {
+    package mutating func adopt(
+        _ new: Topology, after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         leases.adopt(new, now: context.now.instant)
-        guard context.topology != nil else { return }
+        guard old != nil else { return }
         (round, highestBallot, acceptedSince, backoffEnd) = (nil, .zero, nil, .start)
         backoff.reset()
     }
@@ -71,7 +73,7 @@ package struct TopologyRegister {
 
     /// Resends requests, and starts the rounds that this node needs for itself: a read after it has
     /// lost its state (rule M4), and the completion of a proposal whose proposer has failed.
-    package mutating func tick(_ context: NodeContext) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         guard context.topology != nil else { return }
         let now = context.now.instant
         if let deadline = round?.deadline, deadline <= now { round = nil }

@@ -39,7 +39,8 @@ package struct PromiseResolver {
         active[id] = (coordinator, context.operationDeadline)
     }
 
-    package mutating func linkDown(_ peer: NodeID) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         active = active.filter { $0.value.coordinator != peer }
     }
 

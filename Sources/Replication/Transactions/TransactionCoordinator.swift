@@ -684,7 +684,7 @@ extension TransactionCoordinator {
     }
 
     /// Reports the progress of long runs. Called every 100 ms.
-    package mutating func tick(_ context: NodeContext) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         advanceLongRuns(context)
         if executing != nil, nextProgressReport <= context.now.instant,
             let commit = longRuns.first.map(existing)?.attempt.intents?.commit

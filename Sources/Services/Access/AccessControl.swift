@@ -34,20 +34,28 @@ package struct AccessControl {
     package var users: [Account] { table.sorted.filter { !$0.isToken } }
 
     /// Loads the accounts of a topology that was just adopted.
-    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: NodeContext) {
+    package mutating func adopt(
+        _ new: Topology, after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         guard new.settings.accounts != old?.settings.accounts ?? [:] else { return }
         table.load(new.settings.accounts, now: context.now.instant)
         logins.forgetPasswords(notIn: table)
         announceChange(context)
     }
 
-    /// Periodic work: expires tokens and answers the logins that were delayed.
-    package mutating func tick(_ context: NodeContext) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        expireAndRelease(context)
+    }
+
+    /// Expires tokens and answers the logins that were delayed.
+    private mutating func expireAndRelease(_ context: NodeContext) {
         if let nextExpiry, nextExpiry <= context.now.wall { announceChange(context) }
         logins.release(table, &log, context)
     }
 
-    package mutating func sessionClosed(_ session: UInt64) {
+    package mutating func sessionClosed(
+        _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         release(session)
         logins.cancel(session)
     }
@@ -58,7 +66,7 @@ package struct AccessControl {
     {
         if let change = changes.complete(with: result) { return change }
         logins.finish(result, table, now: context.now.instant)
-        tick(context)
+        expireAndRelease(context)
         return nil
     }
 

@@ -246,7 +246,9 @@ package struct IngestQueue {
     }
 
     /// Starts no further documents for a connection that has closed.
-    package mutating func sessionClosed(_ session: UInt64) {
+    package mutating func sessionClosed(
+        _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         fail(with: Self.ingestCancelled) { $0.request.session == session }
     }
 

@@ -612,7 +612,7 @@ extension JobCoordinator {
     }
 
     /// Sends a newly connected peer what it may have missed about unfinished jobs.
-    package func linkUp(_ peer: NodeID, _ context: NodeContext) {
+    package func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         guard !unfinished.isEmpty else { return }
         _ = context.send(JobNotice(rewrites: rewrites.all), 0, to: peer)
     }

@@ -92,12 +92,12 @@ extension KeyringSync {
     ) {
         queries[id] = query
         if query.waiting.isEmpty { return proceed(id, context) }
-        context.timers.add(.keyring(id), due: context.now.instant + Self.timeout)
+        context.timers.add(.keyring(KeyringRequestID(id)), due: context.now.instant + Self.timeout)
     }
 
     /// Continues a request without the peers that have not replied in time.
-    package mutating func handleTimeout(_ id: UInt64, _ context: NodeContext) {
-        proceed(id, context)
+    package mutating func handleTimeout(_ id: KeyringRequestID, _ context: NodeContext) {
+        proceed(id.number, context)
     }
 
     /// Continues an operator's request once the wait for peers is over: applies its keyring change,
@@ -218,13 +218,14 @@ extension KeyringSync {
 
     /// Sends this node's keyring version and key IDs to a newly connected peer, and the encrypted
     /// keyring itself if the peer is known to have an older one.
-    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         guard ring != nil else { return }
         _ = context.send(KeyringStateMessage(ring), context.nextID(), to: peer)
         _ = offer(to: peer, context.nextID(), context)
     }
 
-    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         stopWaiting(for: peer, context)
     }
 

@@ -123,7 +123,8 @@ package struct PubSub {
             return context.reply(.atomic(.count(count), .zero), to: request)
         }
         pendingPublishes[requestID] = pending
-        context.timers.add(.pubSub(requestID), due: context.now.instant + context.timeouts.retry)
+        context.timers.add(
+            .pubSub(PubSubRequestID(requestID)), due: context.now.instant + context.timeouts.retry)
     }
 
     /// Whether PUBLISH can reply. It waits for a distant peer only to tell 0 receivers from some.
@@ -181,7 +182,7 @@ package struct PubSub {
 
     /// Replies to a pending PUBLISH or PUBSUB command, once all peers have replied or the timer has
     /// fired.
-    package mutating func finish(_ requestID: UInt64, _ context: NodeContext) {
+    private mutating func finish(_ requestID: UInt64, _ context: NodeContext) {
         if let poll = pendingQueries.removeValue(forKey: requestID) {
             for peer in poll.waiting.sorted() { context.recordTimeout(of: peer) }
             return poll.finish(context)
@@ -191,13 +192,28 @@ package struct PubSub {
         context.reply(.atomic(.count(pending.receivers), .zero), to: pending.request)
     }
 
-    package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
+    package mutating func handleTimeout(_ id: PubSubRequestID, _ context: NodeContext) {
+        finish(id.number, context)
+    }
+
+    package mutating func sessionClosed(
+        _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         subscriptions.removeAll(of: session)
         for number in streams.numbers(of: session) { close(stream: number, context) }
     }
 
+    package func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
+        sendStatus(to: peer, context)
+    }
+
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) { publishKeyEvents(context, replica) }
+
     /// Stops waiting for a disconnected peer, whose subscribers are then not counted.
-    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         emptyUntil[peer] = nil
         for id in pendingPublishes.keys.sorted() {
             handlePublishReply(PublishReplyMessage(count: 0), id, from: peer, context)
@@ -237,7 +253,8 @@ package struct PubSub {
             return poll.finish(context)
         }
         pendingQueries[requestID] = poll
-        context.timers.add(.pubSub(requestID), due: context.now.instant + context.timeouts.retry)
+        context.timers.add(
+            .pubSub(PubSubRequestID(requestID)), due: context.now.instant + context.timeouts.retry)
     }
 
     package func handleSubscribers(

@@ -57,9 +57,9 @@ package struct Rebalancer {
     private var leftAt: Instant?
     /// The report that the peers got last, and when it was sent.
     private var sent = (report: RebalanceReport(), at: Instant.start)
-    /// When `wake` last ran, and when it is due ahead of the periodic work.
+    /// When `announce` last ran, and when it is due ahead of the periodic work.
     private var lastWake = Instant.start
-    package private(set) var nextWake = Instant.distantFuture
+    package private(set) var nextStep = Instant.distantFuture
 
     package init() {}
 
@@ -80,15 +80,15 @@ package struct Rebalancer {
         return !hasGreps || leftAt + grepTimeout <= now
     }
 
-    /// Schedules `wake`, so that a burst of progress is handled once.
+    /// Schedules `announce`, so that a burst of progress is handled once.
     package mutating func scheduleWake(_ context: NodeContext) {
-        nextWake = min(nextWake, max(context.now.instant, lastWake + Self.minReportInterval))
+        nextStep = min(nextStep, max(context.now.instant, lastWake + Self.minReportInterval))
     }
 
     /// Records this node's report, and sends it to the peers if they need it.
-    package mutating func wake(reporting report: RebalanceReport, _ context: NodeContext) {
+    package mutating func announce(_ report: RebalanceReport, _ context: NodeContext) {
         let now = context.now.instant
-        (lastWake, nextWake, reports[context.id]) = (now, .distantFuture, report)
+        (lastWake, nextStep, reports[context.id]) = (now, .distantFuture, report)
         var unchanged = sent.report
         // Sizes change with every write, and matter only roughly.
         func isNear(_ old: Int, _ new: Int) -> Bool { abs(old - new) <= max(1 << 18, old / 64) }
@@ -114,7 +114,7 @@ package struct Rebalancer {
     }
 
     /// Sends the latest report to a peer, which may have restarted since it announced its stop.
-    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         reports[peer]?.flags.remove(.isStopping)
         _ = context.send(sent.report, 0, to: peer)
     }
@@ -129,7 +129,8 @@ package struct Rebalancer {
     }
 
     /// Forgets the progress of a disconnected peer, which may restart without it.
-    package mutating func linkDown(_ peer: NodeID) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         reports[peer]?.copied = PartitionSet()
         reports[peer]?.caughtUp = PartitionSet()
         reports[peer]?.flags.subtract([.wantsToJoin, .isReceiving])
@@ -150,7 +151,9 @@ package struct Rebalancer {
         changes.append(PendingChange(change: change, deadline: deadline))
     }
 
-    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: NodeContext) {
+    package mutating func adopt(
+        _ new: Topology, after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         let oldestJoint = new.rebalance.moves.keys.map(new.changedAt).min() ?? new.epoch
         adoptions =
             adoptions.filter { $0.epoch >= oldestJoint } + [(new.epoch, context.now.instant)]
@@ -174,7 +177,7 @@ package struct Rebalancer {
     }
 
     /// Must be called periodically.
-    package mutating func tick(_ context: NodeContext) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         let isPossible =
             context.configuration.rebalance.autoRemoveAfter.duration(
                 isDisposable: context.areMembersDisposable) != nil

@@ -13,7 +13,7 @@ package struct SplitBrainResolver {
     package init() {}
 
     /// Must be called periodically.
-    package mutating func tick(_ context: NodeContext) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         guard let rival = Self.largerCluster(context) else {
             (outrankedSince, problem) = (nil, nil)
             return

@@ -113,7 +113,9 @@ extension KeyTracker {
     }
 
     /// Forgets a connection, and notifies the clients whose invalidations were redirected to it.
-    package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
+    package mutating func sessionClosed(
+        _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         close(session, context)
         for client in redirects.filter({ $0.value == session }).keys.sorted() {
             context.perform(.invalidation(.redirectBroken(session), to: client))
@@ -352,7 +354,9 @@ extension KeyTracker {
     }
 
     /// Registers the keys of the partitions whose owners have changed again.
-    package mutating func reroute(_ partitions: PartitionSet) {
+    package mutating func reroute(
+        _ partitions: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         owners.forget(partitions)
         reports.forgetCounts()
     }
@@ -386,7 +390,7 @@ extension KeyTracker {
 extension KeyTracker {
     /// Invalidates expired and unconfirmed keys, answers the polls that have waited long enough,
     /// and sends the next heartbeat.
-    package mutating func tick(_ context: NodeContext) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         guard !clients.isEmpty else { return }
         let now = context.now.instant
         if clients[Self.blockedClients] != nil, nextSlowHeartbeat <= now {

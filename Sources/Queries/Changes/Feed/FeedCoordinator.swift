@@ -84,7 +84,9 @@ package struct FeedCoordinator {
         stream(id, of: session)?.isStreamed = true
     }
 
-    package mutating func sessionClosed(_ session: UInt64, _ context: NodeContext) {
+    package mutating func sessionClosed(
+        _ session: UInt64, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         for case let stream? in slots where stream.session == session { close(stream, context) }
     }
 
@@ -122,15 +124,21 @@ package struct FeedCoordinator {
         for id in ids { recipient(of: id)?.finishRead(id, outcome, context) }
     }
 
-    package mutating func linkDown(_ peer: NodeID) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         for case let stream? in slots {
             stream.handleDisconnect(from: peer)
             schedule(stream)
         }
     }
 
+    package func nextWake(_ context: NodeContext) -> Instant {
+        hasWork || context.replies.components.hasReplies(for: .feed)
+            ? context.now.instant : .distantFuture
+    }
+
     /// Closes the streams that are not read, and lets the others check their deadlines and members.
-    package mutating func tick(_ context: NodeContext) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         for case let stream? in slots {
             stream.releaseSentBatch(context)
             stream.delivered.resize(toFit: context.budget.limit / 2 / count)

@@ -33,14 +33,18 @@ package struct JournalService {
     package init() {}
 
     /// When `wake` must next be called.
-    package func nextWake(now: Instant) -> Instant {
+    package func nextWake(_ context: NodeContext) -> Instant {
         guard !subscriptions.isEmpty else { return .distantFuture }
         let next = journal?.entries.head == passedHead ? due : min(due, nextPass)
-        return max(next, now)
+        return max(next, context.now.instant)
+    }
+
+    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+        if nextWake(context) <= context.now.instant { pass(context, replica) }
     }
 
     /// Passes new entries to the subscriptions, and sends the batches that are due.
-    package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+    private mutating func pass(_ context: NodeContext, _ replica: LocalReplica) {
         guard let journal, !subscriptions.isEmpty else { return }
         let (entries, now) = (journal.entries, context.now.instant)
         let hasWork = entries.head != passedHead || hasPendingPass(entries)
@@ -95,14 +99,14 @@ package struct JournalService {
         }
         renewActivation(context, replica)
         followers.requestProgress()
-        wake(context, replica)
+        pass(context, replica)
     }
 
     package mutating func raiseFloor(of partition: Partition, _ context: NodeContext) {
         journal?.raiseFloor(of: partition, context)
     }
 
-    package mutating func adopt(
+    package mutating func switchTopology(
         after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
     ) {
         journal?.adoptTopology(after: old, context, replica)
@@ -133,7 +137,7 @@ extension JournalService {
     }
 
     /// Sends the remaining time of the activation to a peer, if there is any.
-    package func linkUp(_ peer: NodeID, _ context: NodeContext) {
+    package func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         guard activeUntil > context.now.instant else { return }
         let message = JournalActivationMessage(remaining: activeUntil - context.now.instant)
         _ = context.send(message, 0, to: peer)
@@ -146,7 +150,7 @@ extension JournalService {
         activate(for: retention, context, replica)
         guard context.now.instant >= nextAnnouncement else { return }
         nextAnnouncement = context.now.instant + min(retention / 4, .seconds(10))
-        for peer in context.peers.all.map(\.id) { linkUp(peer, context) }
+        for peer in context.peers.all.map(\.id) { linkUp(peer, context, replica) }
     }
 
     private mutating func deactivate(_ context: NodeContext, _ replica: LocalReplica) {
@@ -218,7 +222,8 @@ extension JournalService {
         }
     }
 
-    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         close(where: { $0.id.peer == peer }, context)
     }
 

@@ -24,7 +24,7 @@ package struct AntiEntropy {
     /// The peer of the most recently started exchange, for round-robin scheduling.
     private var latestPeer: NodeID?
     /// A lower bound on the earliest deadline in `peerStates`.
-    package private(set) var nextWake = Instant.distantFuture
+    private var nextDeadline = Instant.distantFuture
 
     /// Maximum number of concurrent exchanges (sessions that reconcile records with a peer) that
     /// this node initiates. It rejects exchanges initiated by peers while it holds `maxSnapshots`
@@ -48,16 +48,16 @@ package struct AntiEntropy {
 
     mutating func jitter() -> UInt64 { random.next() >> 1 }
 
-    /// Mutates a peer's state, if it has any, and keeps `nextWake` valid.
+    /// Mutates a peer's state, if it has any, and keeps `nextDeadline` valid.
     mutating func update(_ peer: NodeID, _ change: (inout AntiEntropyPeerState) -> Void) {
         guard let index = peerStates.index(forKey: peer) else { return }
         change(&peerStates.values[index])
-        nextWake = min(nextWake, peerStates.values[index].deadline)
+        nextDeadline = min(nextDeadline, peerStates.values[index].deadline)
     }
 
-    /// Recomputes `nextWake`.
+    /// Recomputes `nextDeadline`.
     mutating func reschedule() {
-        nextWake = peerStates.values.reduce(.distantFuture) { min($0, $1.deadline) }
+        nextDeadline = peerStates.values.reduce(.distantFuture) { min($0, $1.deadline) }
     }
 
     /// Returns the peers whose deadline has passed, sorted by ID.
@@ -92,7 +92,7 @@ package struct AntiEntropy {
     }
 
     /// Scrubs the next partition if it is due.
-    package mutating func scrub(_ context: NodeContext, _ replica: LocalReplica) {
+    private mutating func scrub(_ context: NodeContext, _ replica: LocalReplica) {
         if let partition = scrubSchedule.next(now: context.now.instant) {
             scrub(partition, context, replica)
         }
@@ -152,9 +152,24 @@ public struct NodeRepairSettings: Sendable {
 /// branches, then the leaves. Leaves that differ are compared again after a delay, so that writes
 /// in flight are not mistaken for differences (rules A1, A2).
 extension AntiEntropy {
-    /// Schedules an immediate comparison with a peer that has just connected, since either side may
-    /// have changed while disconnected.
-    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext) {
+    /// Compares with a peer that has just connected, since either side may have changed meanwhile.
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
+        guard context.topology != nil else { return }
+        replica.partitions.compareSoon()
+        restartComparisons(with: peer, context)
+    }
+
+    package mutating func adopt(
+        _ new: Topology, after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
+    ) {
+        // A comparison in every epoch of a plan would keep any from finishing.
+        guard old == nil || new.plan == nil else { return }
+        for peer in context.peers.all where peer.isConnected {
+            restartComparisons(with: peer.id, context)
+        }
+    }
+
+    private mutating func restartComparisons(with peer: NodeID, _ context: NodeContext) {
         let schedule = AntiEntropySchedule(minInterval: context.configuration.repair.interval)
         if peerStates[peer] == nil {
             peerStates[peer] = AntiEntropyPeerState(deadline: .start, schedule: schedule)
@@ -168,7 +183,9 @@ extension AntiEntropy {
     }
 
     /// Forgets the differences in partitions that this node no longer shares with a peer.
-    package mutating func reroute(_ changed: PartitionSet, _ context: NodeContext) {
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         guard let topology = context.topology else { return }
         for peer in peerStates.keys.sorted() {
             let unshared = changed.elements.filter {
@@ -180,13 +197,14 @@ extension AntiEntropy {
                 state.differing.subtract(PartitionSet(unshared))
             }
             guard topology.member(peer) == nil else { continue }
-            linkDown(peer)
+            linkDown(peer, context, replica)
             peerStates[peer] = nil
         }
     }
 
     /// Cancels all comparisons and exchanges with a peer that has disconnected.
-    package mutating func linkDown(_ peer: NodeID) {
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         update(peer) { state in
             state.stage = .idle
             state.deadline = .distantFuture
@@ -246,7 +264,17 @@ extension AntiEntropy {
         }
     }
 
+    package func nextWake(_ context: NodeContext) -> Instant { nextDeadline }
+
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
+        reportLaggingOwners(context)
+        catchUp(context, replica)
+        expireExchanges(context, replica)
+        scrub(context, replica)
+    }
+
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
+        guard nextDeadline <= context.now.instant else { return }
         for peer in duePeers(at: context.now.instant) { handleDeadline(peer, context, replica) }
         reschedule()
     }
@@ -872,7 +900,7 @@ extension AntiEntropy {
     }
 
     /// Removes the snapshots, fetches and exchanges that have timed out.
-    package mutating func expireExchanges(
+    private mutating func expireExchanges(
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         for id in snapshots.keys.sorted() where isSnapshotExpired(id, context.linkTime(of: id.peer))
@@ -1114,7 +1142,7 @@ extension AntiEntropy {
     /// Notifies the other owners of a partition that one owner has missed writes in it, for each
     /// case listed in `unreportedLag`. Reports that could not be sent to any owner are kept for the
     /// next call.
-    package mutating func reportLaggingOwners(_ context: NodeContext) {
+    private mutating func reportLaggingOwners(_ context: NodeContext) {
         for lagging in unreportedLag.keys.sorted() {
             var recipients: [NodeID: PartitionSet] = [:]
             for partition in unreportedLag[lagging]?.elements ?? [] {
@@ -1138,7 +1166,7 @@ extension AntiEntropy {
     }
 
     /// Triggers comparisons, with exponential backoff, while this replica may have missed writes.
-    package mutating func catchUp(_ context: NodeContext, _ replica: LocalReplica) {
+    private mutating func catchUp(_ context: NodeContext, _ replica: LocalReplica) {
         guard replica.partitions.takeDueComparison(now: context.now.instant) else { return }
         compareNow(context)
     }

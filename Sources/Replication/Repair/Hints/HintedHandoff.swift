@@ -122,7 +122,7 @@ extension HintedHandoff {
     }
 
     /// Starts the replay when a connection to the owner is established.
-    package mutating func linkUp(_ owner: NodeID, _ context: NodeContext) {
+    package mutating func linkUp(_ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         guard targets[owner] != nil else { return }
         update(owner) { target in
             target.resetAfterConnect()
@@ -210,7 +210,9 @@ extension HintedHandoff {
 
     /// Drops the hints for nodes that no longer own the partitions. Their successors have copied
     /// the writes from other owners, or get them by anti-entropy.
-    package mutating func reroute(_ changed: PartitionSet, _ context: NodeContext) {
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         guard let topology = context.topology else { return }
         for owner in owners {
             for partition in changed.elements where !topology.isOwner(owner, of: partition) {
@@ -221,7 +223,8 @@ extension HintedHandoff {
     }
 
     /// Requeues all in-flight hints after the connection to the owner was lost.
-    package mutating func linkDown(_ owner: NodeID) {
+    package mutating func linkDown(_ owner: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         spans.removeValue(forKey: owner)?.end(.disconnected)
         guard let target = targets[owner], !target.inFlight.isEmpty else { return }
         for requestID in target.inFlight.keys.sorted() { update(owner) { $0.requeue(requestID) } }

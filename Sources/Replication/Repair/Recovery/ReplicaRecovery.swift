@@ -90,10 +90,16 @@ package struct ReplicaRecovery {
         removePulls { partition, _ in partitions.contains(partition) }
     }
 
-    /// Removes all queued and running pulls from `peer`.
-    package mutating func linkDown(_ peer: NodeID) {
+    package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
+        if context.topology != nil { resume(context, replica) }
+    }
+
+    /// Removes all queued and running pulls from `peer`, and starts others in their place.
+    package mutating func linkDown(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica)
+    {
         removePulls { $1 == peer }
         windows.remove(peer)
+        startPulls(context, replica)
     }
 
     private mutating func removePulls(where isRemoved: (Partition, NodeID) -> Bool) {
@@ -193,12 +199,10 @@ extension ReplicaRecovery {
     }
 
     /// Applies a new topology, and starts recovery if the node has lost data or gained partitions.
-    ///
-    /// - Parameter changed: The partitions whose owners differ from those in `old`.
     package mutating func adopt(
-        _ new: Topology, after old: Topology?, changed: PartitionSet, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ new: Topology, after old: Topology?, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let changed = old.map(new.partitionsChanged) ?? PartitionSet()
         let wasLearning = replica.moves.learning
         prepareStore(for: new, after: old, changed: changed, context, replica)
         replica.partitions.adopt(new, as: context.id, copied: replica.moves.copied)
@@ -271,7 +275,7 @@ extension ReplicaRecovery {
         resume(context, replica)
     }
 
-    package mutating func startPulls(
+    private mutating func startPulls(
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         while let task = dequeue() {
@@ -294,7 +298,7 @@ extension ReplicaRecovery {
         if digest == .empty, pull.fingerprints == nil { pull.fingerprints = [] }
         pull.requestedAt = context.now.instant
         active[id] = pull
-        context.timers.add(.pull(id), due: pull.requestedAt + context.timeouts.retry)
+        context.timers.add(.pull(PullID(id)), due: pull.requestedAt + context.timeouts.retry)
         var message = RecoveryPullMessage(
             partition: pull.partition, cursor: pull.cursor, digest: digest,
             horizon: replica.horizons[pull.partition])
@@ -324,13 +328,15 @@ extension ReplicaRecovery {
     /// later request, so that it cannot be in transit (rule A4). After a few attempts, or if the
     /// link delivers nothing, the partition is left for later.
     package mutating func handlePullTimeout(
-        _ id: UInt64, _ context: NodeContext, _ replica: LocalReplica
+        _ timer: PullID, _ context: NodeContext, _ replica: LocalReplica
     ) {
+        let id = timer.number
         guard var pull = active[id] else { return }
         let isLost = context.hasAnswered(pull.peer, after: pull.requestedAt)
         let deadline = pull.requestedAt + context.timeouts.operation
         guard isLost || deadline <= context.linkTime(of: pull.peer) else {
-            return context.timers.add(.pull(id), due: context.now.instant + context.timeouts.retry)
+            return context.timers.add(
+                .pull(PullID(id)), due: context.now.instant + context.timeouts.retry)
         }
         invariant(
             isLost || !context.isDelivering(pull.peer), rule: "A4",
@@ -579,7 +585,7 @@ package struct MovePulls {
 /// Receives the partitions that move to this node, and drops those that have moved away
 /// (docs/design/topology.md).
 extension ReplicaRecovery {
-    package var nextWake: Instant { min(nextRetry, moves.resumeAt) }
+    package func nextWake(_ context: NodeContext) -> Instant { min(nextRetry, moves.resumeAt) }
 
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
         if nextRetry <= context.now.instant { retry(context, replica) }
@@ -632,7 +638,7 @@ extension ReplicaRecovery {
     }
 
     /// Retries the moves that have failed. Must be called periodically.
-    package mutating func tickMoves(_ context: NodeContext, _ replica: LocalReplica) {
+    package mutating func tick(_ context: NodeContext, _ replica: LocalReplica) {
         replica.moves.isUnderLoad =
             context.topology?.plan != nil && moves.pacer.isUnderLoad(context)
         if moves.postponed.isEmpty { moves.avoidedSources = [] }

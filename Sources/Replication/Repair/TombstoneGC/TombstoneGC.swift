@@ -367,7 +367,7 @@ extension TombstoneGC {
 
     /// Abandons rounds whose replies are overdue, and retries rounds whose wait for anti-entropy
     /// has ended.
-    package mutating func handleRoundTimeouts(
+    package mutating func tick(
         _ context: NodeContext, _ replica: LocalReplica
     ) {
         requestOverdueResults(context, replica)
@@ -406,7 +406,9 @@ extension TombstoneGC {
     }
 
     /// Abandons the rounds of partitions whose owners have changed, and forgets former members.
-    package mutating func reroute(_ changed: PartitionSet, _ context: NodeContext) {
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: NodeContext, _ replica: LocalReplica
+    ) {
         for partition in changed.elements { abandon(partition, context) }
         for node in unreachableSince.keys where context.topology?.member(node) == nil {
             unreachableSince[node] = nil
