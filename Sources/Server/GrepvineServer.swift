@@ -758,7 +758,10 @@ extension GrepvineServer {
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
         case .rejoin(let addresses): _ = commands.post(.rejoin(addresses, node.context.bootEpoch))
-        case .restart(let state): node = node.restarting(as: state)
+        case .restart(let state):
+            stopTracing()
+            node = node.restarting(as: state)
+            startTracing()
         case .shutDown:
             hasLeft = true
             beginShutdown()
