@@ -143,7 +143,7 @@ struct LostRecordsTests {
     func receivedRoot(hasEvicted: Bool) throws {
         var log = try Self.log(lost: [2, 3, 4])
         if hasEvicted { log.checkpoint?.metadataRecords.append(MetadataRecord.evictions.encoded) }
-        var node = Self.node(log, owners: 2)
+        let node = Self.node(log, owners: 2)
         let page = Self.history[3].encoded() + Self.history[4].encoded()
         node.withReplica { replica, context in
             // The records were written ten seconds before the restart.
@@ -171,7 +171,7 @@ struct LostRecordsTests {
 
     @Test("a page says that roots are withheld until the other owners' chunks have been copied")
     func pageWithoutRoots() throws {
-        var node = Self.node(try Self.log(lost: [2], isMissed: true), owners: 2)
+        let node = Self.node(try Self.log(lost: [2], isMissed: true), owners: 2)
         let pull = RecoveryPullMessage(
             partition: Partition(of: Self.key), cursor: 0, digest: .empty, horizon: .none)
         for expected in [true, false] {
@@ -188,7 +188,7 @@ struct LostRecordsTests {
     func oldCopy(owners: Int, recovers: Bool, votes: Bool) throws {
         var log = try Self.log(lost: [])
         (log.isIntact, log.mayLackUnsyncedRecords) = (true, false)
-        var node = Self.node(log, owners: owners, recovers: recovers)
+        let node = Self.node(log, owners: owners, recovers: recovers)
         let (recovering, hasVotes) = (node.replica.recoveringCount, node.context.votes != nil)
         #expect(recovering == (votes ? 0 : Partition.count) && hasVotes == votes)
         // A restart without the flag must go on recovering.
