@@ -68,8 +68,9 @@ struct RoomTests {
 
     @Test("a compressed value counts with its stored size")
     func compression() {
-        test.store.setEvictionPolicy(evicts: false)
-        test.store.configuration.compression = .always
+        var configuration = test.store.configuration
+        (configuration.evicts, configuration.compression) = (false, .always)
+        test.store = RecordStore(configuration: configuration)
         for number in 0..<8 { put(GrepvineKey("\(number)"), .bytes, expires: true) }
         for _ in 0..<8 { test.store.tickCompression() }
         while let job = test.store.nextCompressionJob() { test.store.apply(job.run()) }
