@@ -144,6 +144,15 @@ struct GroupCommitTests {
         #expect(cluster.value(of: "k1", at: 1) == nil)
     }
 
+    @Test("a newcomer uses the locks that a departed follower has left to its group")
+    func departedFollower() {
+        start([Self.increment("a"), Self.increment("b")])
+        cluster.nodes[0].node.handle(.sessionClosed(101), at: cluster.nodes[0].now)
+        cluster.nodes[0].node.run(Self.increment("b"), RequestID(session: 102, number: 0))
+        #expect(finish() == Self.integers(1...2))
+        #expect(grouped == 1 && cluster.nodes[0].metrics.atomicCommandRetries == 0)
+    }
+
     @Test("the followers share an unknown outcome, and do not run again")
     func unknownOutcome() throws {
         start((0...3).map { Self.increment("k\($0)") })
