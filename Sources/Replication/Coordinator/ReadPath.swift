@@ -556,7 +556,7 @@ extension ReadPath {
     ) {
         let read = fastPath[index]
         fastPath.finish(at: index)
-        guard let request = read.quorumRead.flatMap({ quorumReads.take($0) }),
+        guard let request = read.quorumRead.map({ quorumReads.take($0) }),
             let version = read.version
         else { invariantFailure("a complete quorum read lacks its request or version") }
         if let (localVersion, queue) = request.localCopy {
@@ -825,6 +825,9 @@ extension ReadPath {
         // Large remote values gain nothing from batching, and would use memory while buffered.
         guard requiredReplies > 0, isLocalOwner || valueSizeEstimate <= Self.maxFastPathValueSize
         else { return false }
+        costlyInvariant(
+            context.quorumRule(of: hash.partition) == .majority, rule: "M2",
+            "a read takes the fast path, although a majority of \(hash.partition) is no quorum")
         // With a single replica, a read at ONE is never stale, so it is treated as QUORUM.
         var read = PendingFastRead(
             request, hash, owners == 1 ? .quorum : level, startedAt: context.now.instant,
@@ -1039,6 +1042,9 @@ extension ReadPath {
             }
             found = reply.state == .value ? record : nil
         }
+        costlyInvariant(
+            found.map { read.agrees(with: $0.version) } ?? true, rule: "R2",
+            "a read returns a value whose version the other owners have not confirmed")
         if context.evicts, found != nil || buffered != nil, read.request.origin == .client {
             replica.countRead(of: key(of: index), read.hash, context)
         }
@@ -1074,7 +1080,7 @@ extension ReadPath {
         let outer = context.enter(callerOf: CallID(.read, fastPath.id(at: index)))
         defer { context.enter(outer) }
         discardBufferedValue(of: index)
-        if let request = fastPath[index].quorumRead.flatMap({ quorumReads.take($0) }) {
+        if let request = fastPath[index].quorumRead.map({ quorumReads.take($0) }) {
             fastPath.finish(at: index)
             return readOnGeneralPath(request, context, replica)
         }

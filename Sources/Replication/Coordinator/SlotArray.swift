@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// An array whose positions are reused. It holds the parts of fast-path requests that contain
 /// references, so that the requests themselves stay cheap to copy.
 struct SlotArray<Element> {
@@ -15,8 +17,11 @@ struct SlotArray<Element> {
         return index
     }
 
-    mutating func take(_ index: Index) -> Element? {
+    mutating func take(_ index: Index) -> Element {
+        guard let element = elements[Int(index)].take() else {
+            invariantFailure("slot \(index) is taken twice")
+        }
         free.append(index)
-        return elements[Int(index)].take()
+        return element
     }
 }

@@ -655,9 +655,9 @@ extension WritePath {
             return context.reply(.written(receipt), to: write.request)
         }
         switch purposes.take(index) {
-        case nil, .cleanup: break
+        case .cleanup: break
         case .atomic(let queue): context.emit(.roundAccepted(queue))
-        case let purpose?:
+        case let purpose:
             let outcome = WriteCoordinator.Outcome.written(write.version, acks: write.requiredAcks)
             context.emit(.writeFinished(purpose, write.hash.partition, outcome))
         }
@@ -668,7 +668,7 @@ extension WritePath {
         -> PendingWrite.Purpose
     {
         guard !write.hasReplied else { return .cleanup }
-        if case .accept(let index) = write.role { return purposes.take(index) ?? .cleanup }
+        if case .accept(let index) = write.role { return purposes.take(index) }
         return .client(
             ClientWrite(
                 write.request, GrepvineKey(Array(record.key)), .quorum, until: write.deadline))
@@ -795,6 +795,9 @@ extension WritePath {
         invariant(
             (owners - skipped.nonzeroBitCount) * 2 > owners, rule: "W5",
             "a write skips \(skipped.nonzeroBitCount) of \(owners) owners")
+        costlyInvariant(
+            context.quorumRule(of: hash.partition) == .majority, rule: "M2",
+            "a write takes the fast path, although a majority of \(hash.partition) is no quorum")
         var source = source
         if source.version == .zero { source.version = context.clock.next(at: context.now.wall) }
         if ttl != nil {
@@ -932,6 +935,9 @@ extension WritePath {
             }
         }
         write.assertQuorum()
+        costlyInvariant(
+            context.now.instant < write.deadline, rule: "R5",
+            "an acknowledgement counts after the deadline, by which its owner may have restarted")
         costlyInvariant(
             write.owners == context.routes.ownerCount(of: write.hash.partition), rule: "M1",
             "a write has outlasted its \(write.owners) owners on the fast path")

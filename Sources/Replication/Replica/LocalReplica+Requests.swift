@@ -220,6 +220,10 @@ extension LocalReplica {
         guard GrepvineKey.isValid(key),
             canReadLocally(partition, level ?? context.configuration.readConsistency, context)
         else { return .needsCoordinator }
+        costlyInvariant(
+            level ?? context.configuration.readConsistency == .one
+                || context.topology?.ownerIndexes(of: partition).count == 1, rule: "R2",
+            "one of several owners of \(partition) answers a read alone")
         if promises.isLocked(hash),
             level ?? context.configuration.readConsistency != .one
         {
@@ -362,6 +366,9 @@ extension LocalReplica {
         }
         // For any other reply, fall back to the general path, which assigns a new version.
         guard reply == .accepted else { return .needsCoordinator }
+        costlyInvariant(
+            context.topology?.ownerIndexes(of: partition).count == 1, rule: "W1",
+            "one of several owners of \(partition) acknowledges a write alone")
         context.countRequest(for: key)
         context.metrics.writes += 1
         return .written

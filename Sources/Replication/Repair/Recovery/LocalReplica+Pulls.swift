@@ -32,6 +32,7 @@ extension LocalReplica {
         var reply = RecoveryPullReplyMessage(
             status: .page, isRecovering: state(of: partition, context).isRecovering,
             horizon: horizons[partition])
+        if !reply.isRecovering { assertMayVote(on: partition) }
         (reply.isServingClients, reply.resetLimit) = (context.isServingClients, resetLimit)
         reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty
         defer {

@@ -399,6 +399,9 @@ extension ReplicaRecovery {
             (pull.cursor, pull.retriesLeft) = (message.next ?? 0, 4)
             return continuePull(pull, context, replica)
         }
+        invariant(
+            message.status != .draining && (pull.purpose == .recovery || !message.isRecovering),
+            rule: "M3", "a copy of \(pull.partition) counts, although its source may lack writes")
         mergeEvictionHistory(message, &pull, context, replica)
         if pull.isFullyMerged, pull.purpose == .recovery {
             completePull(&pull, isPeerInSync: !message.isRecovering, context, replica)

@@ -249,6 +249,7 @@ extension TombstoneGC {
         }
         let others = round.participants.filter { $0 != context.id }
         round.digest = replica.joinPurgeRound(for: partition, upTo: round.limit)
+        replica.assertMayVote(on: partition)
         round.request = context.nextID()
         let isUnsynced = persistJoin(partition, round.request, for: context.id, context, replica)
         round.unsynced = isUnsynced ? [context.id] : []
@@ -279,6 +280,7 @@ extension TombstoneGC {
             context.clock.observe(message.limit, at: context.now.wall)
         {
             ack.digest = replica.joinPurgeRound(for: partition, upTo: message.limit)
+            replica.assertMayVote(on: partition)
             ack.isUnsynced = persistJoin(partition, request, for: peer, context, replica)
             let wait =
                 context.timeouts.operation + (ack.isUnsynced ? checkpointTimeout(context) : .zero)
@@ -305,6 +307,9 @@ extension TombstoneGC {
                 round.differs = true
                 context.markDirty(partition, at: peer)
             }
+            invariant(
+                round.differs || digest == round.digest, rule: "T3",
+                "the digest of \(peer) differs, but counts as agreement")
             rounds[partition] = round
             advanceRound(partition, context, replica)
         } else {

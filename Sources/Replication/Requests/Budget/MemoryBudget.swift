@@ -183,7 +183,9 @@ extension MemoryBudget {
     mutating func enqueue(_ waiter: Waiter) {
         guard !isWaiting(waiter.holder) else { return }
         update(waiter.holder) { $0.isWaiting = true }
-        guard let holding = self[waiter.holder] else { return }
+        guard let holding = self[waiter.holder] else {
+            invariantFailure(rule: "W6", "a waiter has no share of the budget")
+        }
         var queue = queues.removeValue(forKey: holding.user) ?? Queue(lastGrant: waiter.since)
         // Work that has begun goes first, because finishing it frees memory.
         let index =
@@ -203,7 +205,9 @@ extension MemoryBudget {
         }
         guard let (_, user, index) = candidates.min(by: <) else { return nil }
         if index == queues[user]?.waiters.startIndex { queues[user]?.lastGrant = now }
-        guard let waiter = dequeue(at: index, of: user) else { return nil }
+        guard let waiter = dequeue(at: index, of: user) else {
+            invariantFailure(rule: "W6", "the next waiter is not in its queue")
+        }
         grant(waiter.bytes, to: waiter.holder)
         return waiter
     }
