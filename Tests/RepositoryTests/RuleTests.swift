@@ -11,7 +11,7 @@ struct RuleTests {
 
     private static func rules() throws -> [Rule] {
         let file = try #require(Repository.file("docs/internals/rules.md"))
-        let name = /([A-Z])(\d)(?:–[A-Z](\d))?/
+        let name = /([A-Z])(\d+)(?:–[A-Z](\d+))?/
         return MarkdownPage(file: file).rows.compactMap { row in
             guard row.cells.count == 4, let match = row.cells[0].wholeMatch(of: name),
                 let first = Int(match.2), let last = Int(match.3 ?? match.2), first <= last
@@ -63,11 +63,27 @@ struct RuleTests {
         #expect(unknown == [])
     }
 
+    @Test("the assertions in Sources name every rule, and no other", .long)
+    func rulesAreAsserted() throws {
+        var asserted: Set<String> = []
+        for file in Repository.files
+        where file.path.hasPrefix("Sources/") && file.contains("rule: ") {
+            for line in file.lines where line.contains("rule: ") {
+                // The label may be chosen by a condition, as in `rule: isX ? "G5" : "G2"`.
+                guard let argument = line.firstMatch(of: /^[^\/]*rule: ([^,]+)/)?.1 else {
+                    continue
+                }
+                asserted.formUnion(argument.matches(of: /"([A-Z]\d+)"/).map { String($0.1) })
+            }
+        }
+        #expect(asserted.symmetricDifference(try Self.rules().flatMap(\.names)).sorted() == [])
+    }
+
     /// Returns the rule numbers cited in parentheses in a comment or test title, such as
     /// `(rule W2)` or `(R1, R2)`.
     private static func names(in line: Substring) -> [String] {
         guard line.contains("//") || line.contains("\""), line.contains("(") else { return [] }
-        return line.matches(of: /\((?:rules? )?([A-Z]\d(?:, [A-Z]\d)*)\)/).flatMap { match in
+        return line.matches(of: /\((?:rules? )?([A-Z]\d+(?:, [A-Z]\d+)*)\)/).flatMap { match in
             match.1.split(separator: ", ").map(String.init)
         }
     }

@@ -6,7 +6,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Blocked clients on distant nodes")
+@Suite("Blocked clients on distant nodes (C11)")
 struct BlockedClientTests {
     private static let commands = ["BRPOP q 0", "BRPOP other q 0", "BLMOVE q done RIGHT LEFT 0"]
 

@@ -8,7 +8,7 @@ import Testing
 @testable import NodeTestSupport
 
 /// Without a clock, a Lua instruction counts as 25 ns.
-@Suite("Long runs of scripts")
+@Suite("Long runs of scripts (C12)")
 struct LongRunTests {
     private static let long = "for i = 1, 1e6 do end"
 

@@ -6,7 +6,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Blocks that only read")
+@Suite("Blocks that only read (C10)")
 struct ReadOnlyBlockTests {
     private let cluster = ThreeNodeCluster()
     private let block = [["MULTI"], ["GET", "a"], ["GET", "b"], ["EXEC"]]
