@@ -25,7 +25,7 @@ struct DeferredChunkTests {
             var context = TransactionContext(
                 values,
                 AtomicCommand.Context(now: GrepvineTime(milliseconds: 1), maxValueSize: 1000))
-            let reply = block.run(in: context, engine: nil)
+            let reply = block.run(in: &context, engine: nil)
             return (reply, context.missingInput)
         }
 
