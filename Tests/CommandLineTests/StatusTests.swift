@@ -49,7 +49,7 @@ struct StatusTests {
                     (report.partitions, report.maxTimeSinceInSync) = (1024, .seconds(12))
                     node.repair = report
                 }
-                change(node)
+                change(&node)
                 return node
             })
     }
