@@ -172,8 +172,8 @@ struct MessageTests {
         #expect(Self.decode(UInt16(0), as: GrepvineKey.self) == nil)
         #expect(Self.decode(UInt8(2), as: Bool.self) == nil)
         #expect(Self.decode(UInt8(3), as: FlushReplyMessage.self) == nil)
-        let inverted = PurgeHorizon(
-            limit: HybridTimestamp(rawValue: 1), stable: HybridTimestamp(rawValue: 2))
+        var inverted = PurgeHorizon.none
+        inverted.stable = HybridTimestamp(rawValue: 2)
         let fetch = AntiEntropyFetchMessage.first([], HorizonList(Partition(number: 0), inverted))
         #expect(Self.decode(fetch, as: AntiEntropyFetchMessage.self) == nil)
         let branches = MerkleCompareReplyMessage.branches([1])

@@ -37,7 +37,8 @@ extension WireStruct {
 }
 
 /// The fields of a struct, in the order of its initializer's parameters. With the memberwise
-/// initializer, a field that is missing from the list is a compile error.
+/// initializer, a field that is missing from the list is a compile error. `isValid` sees the result
+/// of the initializer, so that must neither trap nor correct its arguments.
 ///
 /// A key path costs tens of nanoseconds, so the items of bulk messages implement `WireValue`
 /// directly. The type is `Sendable` because its closures capture only an initializer and key paths.

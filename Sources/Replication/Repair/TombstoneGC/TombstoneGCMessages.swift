@@ -94,8 +94,13 @@ extension HorizonList {
     }
 }
 
-extension PurgeHorizon: WireStruct {
-    package static let layout = WireLayout(Self.init, \.limit, \.stable)
+extension PurgeHorizon: WireValue {
+    package func write(to body: inout ByteWriter) { body.write(limit.rawValue, stable.rawValue) }
 
-    package var isValid: Bool { stable <= limit }
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        let limit = try body.read(HybridTimestamp.self)
+        return try body.read(HybridTimestamp.self) {
+            $0 <= limit ? Self(limit: limit, stable: $0) : nil
+        }
+    }
 }
