@@ -41,7 +41,8 @@ package struct GrepCursor: Equatable {
             let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
         var rest = body.span.bytes
-        guard (try? rest.read()) == Self.format, let fingerprint = try? rest.read(UInt64.self),
+        guard (try? rest.read(UInt8.self)) == Self.format,
+            let fingerprint = try? rest.read(UInt64.self),
             let position = try? rest.read(GrepPosition.self),
             let start = try? rest.read(UInt64.self, Int64.init(exactly:)),
             let end = try? rest.read(UInt64.self, Int64.init(exactly:)), rest.isEmpty
