@@ -40,7 +40,7 @@ struct AssertionTests {
             scenario.cut(off: scenario.owners[2])
             for (owner, key) in [(0, "{k}a"), (2, "{k}b")] {
                 scenario.call(
-                    .set(value: [65], expiry: nil), GrepvineKey(key), .one,
+                    .set(value: Array(key.utf8), expiry: nil), GrepvineKey(key), .one,
                     at: scenario.owners[owner])
             }
             scenario.advance(5_000)

@@ -282,6 +282,10 @@ extension TombstoneGC {
             ack.digest = replica.joinPurgeRound(for: partition, upTo: message.limit)
             replica.assertMayVote(on: partition)
             ack.isUnsynced = persistJoin(partition, request, for: peer, context, replica)
+            invariant(
+                ack.isUnsynced
+                    || !unsyncedJoins.contains { $0.request == request && $0.coordinator == peer },
+                rule: "T4", "a round of \(partition) is reported as on disk before its checkpoint")
             let wait =
                 context.timeouts.operation + (ack.isUnsynced ? checkpointTimeout(context) : .zero)
             joinedRounds[partition] = (message.limit, context.now.instant + wait)
