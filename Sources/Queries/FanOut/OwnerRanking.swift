@@ -91,16 +91,14 @@ struct OwnerRanking {
 }
 
 extension OwnerRanking {
-    /// Ranks the members by what this node knows about its links to them.
+    /// Ranks the members by their links and zones, and puts last those that the work finds slow.
     init(
         _ context: NodeContext, cost: SearchCost, isSlow: (NodeID) -> Bool = { _ in false },
         canServe: @escaping (Partition, _ allowsStale: Bool) -> Bool
     ) {
         let ranks = (context.topology?.members ?? []).map { member -> Rank in
             guard context.isReachable(member.id) else { return .unavailable }
-            if context.peers[member.id]?.health.isBreakerOpen == true || isSlow(member.id) {
-                return .unresponsive
-            }
+            if isSlow(member.id) { return .unresponsive }
             return context.peers[member.id]?.isInOtherZone == true ? .responsive : .responsiveInZone
         }
         self.init(

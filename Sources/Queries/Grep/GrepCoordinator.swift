@@ -308,7 +308,11 @@ extension GrepCoordinator {
     func ranking(cost: SearchCost, _ context: NodeContext, _ replica: LocalReplica) -> OwnerRanking
     {
         var ranking = OwnerRanking(
-            context, cost: cost, isSlow: { hedging.isSlow($0, now: context.now.instant) },
+            context, cost: cost,
+            isSlow: {
+                context.peers[$0]?.health.isBreakerOpen == true
+                    || hedging.isSlow($0, now: context.now.instant)
+            },
             canServe: { partition, _ in replica.state(of: partition, context).countsForQuorum })
         ranking.hasQuorumsOfOne = context.configuration.plantedBugs.contains(.singleReplicaGreps)
         return ranking
