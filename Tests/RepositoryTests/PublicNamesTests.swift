@@ -54,10 +54,24 @@ struct PublicNamesTests {
 
     @Test("no public asynchronous call of the client has typed throws, which exclude cancellation")
     func plainThrows() {
-        let typed = Repository.swiftFiles.filter {
-            $0.path.hasPrefix("Sources/Client/")
-                && $0.file.contains("async throws(GrepvineFailure)")
+        let files = Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/Client/") }
+        #expect(files.flatMap(Self.publicTypedThrows) == [])
+        let planted = "public static func f(\n) async throws(E) {}\nfunc g() async throws(E) {}"
+        #expect(
+            Self.publicTypedThrows(in: SwiftFile(TextFile(path: "a", text: planted))).count == 1)
+    }
+
+    private static func publicTypedThrows(in file: SwiftFile) -> [Violation] {
+        let tokens = file.tokens
+        return tokens.indices.dropLast(2).compactMap { index in
+            guard tokens[index].isWord("async"), tokens[index + 1].isWord("throws"),
+                tokens[index + 2].isMark("("),
+                let keyword = tokens[..<index].lastIndex(where: {
+                    $0.isWord("func") || $0.isWord("init") || $0.isWord("var")
+                }),
+                tokens[..<keyword].suffix(2).contains(where: { $0.isWord("public") })
+            else { return nil }
+            return Violation(path: file.path, line: tokens[index].line, reason: "typed throws")
         }
-        #expect(typed.map(\.path) == [])
     }
 }

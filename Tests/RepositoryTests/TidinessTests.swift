@@ -42,7 +42,7 @@ struct TidinessTests {
         }
         #expect(
             names.sorted() == [
-                "Connection.swift", "Connection.swift", "FastPathRequestQueue.swift",
+                "FastPathRequestQueue.swift",
                 "NearCacheTable.swift", "Node+Context.swift",
             ])
     }
