@@ -35,6 +35,8 @@ package struct SimulationPlan: Sendable {
         package let maxDuration: Duration
     }
 
+    /// The seed from which the plan was drawn, and with which `--seed` replays it.
+    package let number: UInt64
     package private(set) var seed: UInt64
     /// Whether gossip is encrypted, as it is in one run in three.
     package private(set) var isEncrypted: Bool
@@ -173,6 +175,7 @@ package struct SimulationPlan: Sendable {
     /// Creates a plan with only a fixed cluster, plain clients and faults, on which random and
     /// scripted runs build.
     package init(basicSeed seed: UInt64) {
+        number = seed
         var random = SeededGenerator(seed: seed)
         isEncrypted = seed % 3 == 1
         hasLedger = seed % 6 == 0

@@ -84,7 +84,7 @@ final class Simulator {
     ) {
         self.plan = plan
         invariants = InvariantMonitor(
-            run: "seed \(plan.seed)", hasPlantedBug: options.plantedBug != nil)
+            run: "seed \(plan.number)", hasPlantedBug: options.plantedBug != nil)
         recordsSpans = options.recordsSpans
         var random = SeededGenerator(seed: plan.seed)
         addresses = (0..<plan.machineCount).map {
