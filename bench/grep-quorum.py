@@ -31,7 +31,7 @@ def measure(options, stack, goals):
     # Without hints, repair and failure detection, a replica that has missed writes stays behind.
     reader, stale, writer = stack.enter_context(Cluster(
         "--enable-chaos", "--hints-memory", 0, "--repair-interval", "10m",
-        "--gossip-suspicion-multiplier", 40, "--gossip-probe-interval", "10s")).start(3)
+        "--gossip-probe-interval", "60s")).start(3)
     write("old")
     expect("old", options.documents)
     compare("replicas agree", "old")

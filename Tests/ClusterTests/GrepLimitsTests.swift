@@ -19,9 +19,7 @@ extension ClusterTests {
         }
 
         /// Flags that keep the failure detector from reacting during the test.
-        private static let slowGossip = [
-            "--gossip-suspicion-multiplier", "40", "--gossip-probe-interval", "10s",
-        ]
+        private static let slowGossip = ["--gossip-probe-interval", "60s"]
 
         private static func metric(
             _ cluster: ProcessCluster, _ index: Int, _ name: String

@@ -78,7 +78,7 @@ extension ClusterTests {
         @Test("a grep with minimum versions skips a stale owner, on every front end (G4)")
         func skipsStaleOwner() async throws {
             // No node is declared dead, so the partition goes unnoticed by the failure detector.
-            let quiet = ["--gossip-suspicion-multiplier", "40", "--gossip-probe-interval", "10s"]
+            let quiet = ["--gossip-probe-interval", "60s"]
             try await ProcessCluster.run(arguments: Self.withoutRepair + quiet) { cluster in
                 try await withClient(cluster.proxy(0)) { client in
                     _ = try await Self.write("old", client.session(), .all)
@@ -111,7 +111,7 @@ extension ClusterTests {
 
         @Test("a grep at QUORUM returns no superseded version, on every front end (G5)")
         func quorum() async throws {
-            let quiet = ["--gossip-suspicion-multiplier", "40", "--gossip-probe-interval", "10s"]
+            let quiet = ["--gossip-probe-interval", "60s"]
             try await ProcessCluster.run(arguments: Self.withoutRepair + quiet) { cluster in
                 try await withClient(cluster.proxy(0)) { client in
                     _ = try await Self.write("old", client.session(), .all)
