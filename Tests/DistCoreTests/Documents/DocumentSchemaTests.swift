@@ -105,9 +105,11 @@ struct DocumentSchemaTests {
         #expect(error?.reason.hasPrefix(reason) == true, "\(error?.reason ?? "")")
     }
 
-    @Test("a value with more elements than a schema can have is not read to its end")
+    @Test("a value with more elements than a schema can have is not decoded to its end")
     func hugeValueUnderEnum() throws {
-        let document = "[" + String(repeating: "0,", count: DocumentSchema.maxSize) + "not JSON"
+        // Decoding the last element would give another reason, because it repeats a name.
+        let elements = String(repeating: "0,", count: DocumentSchema.maxSize)
+        let document = "[" + elements + #"{"a":1,"a":2}]"#
         let reason = try Self.outcome(#"{"enum":["a",[0]]}"#, document.utf8)
         #expect(reason == "the value is larger than those allowed (enum, const)")
     }
