@@ -66,6 +66,17 @@ struct RedisLimitTests {
         #expect(replies == "+OK\r\n+OK\r\n+OK\r\n:3000\r\n$1\r\n1\r\n+OK\r\n$1\r\n0\r\n")
     }
 
+    @Test("CLIENT REPLY OFF discards all of a reply with more parts than the queue holds")
+    func suppressedLongReply() {
+        let lines = [
+            ["CLIENT", "REPLY", "OFF"], ["MGET"] + Array(repeating: "a", count: 3000),
+            ["CLIENT", "REPLY", "ON"],
+        ]
+        var replies = client.send(lines.flatMap(TestRedisClient.command))
+        for _ in 0..<100 where client.unread > 0 { replies += client.proceed() }
+        #expect(replies == "+OK\r\n")
+    }
+
     @Test("a command that repeats an element cannot build a reply of any size")
     func repeatedElement() {
         let large = String(repeating: "x", count: 100_000)

@@ -1290,9 +1290,13 @@ extension RedisConnection {
             if ownWrites.hasFinished { appendOwnInvalidations(to: &output) }
         }
         let count = queue.partialPartCount
-        guard count > 0, let total = pendingCommand?.requestCount,
-            combine(count, of: total, into: &output, node: node)
-        else { return }
+        guard count > 0, let total = pendingCommand?.requestCount else { return }
+        if queue[0].isSuppressed {
+            var discarded = IOBuffer()
+            guard combine(count, of: total, into: &discarded, node: node) else { return }
+        } else {
+            guard combine(count, of: total, into: &output, node: node) else { return }
+        }
         queue.remove(count)
     }
 
