@@ -1828,8 +1828,9 @@ extension RecordStore {
         else { return salvage(compactor.victim) }
         let size = record.size
         if !segments.states[start.segment].dead.contains(start.offset) {
+            // A misdirected write can leave a record with a valid checksum that has no stub.
             guard let slot = index.slot(of: record.key, index.hash(of: record), segments.bases)
-            else { invariantFailure(rule: "D3", "the live record at \(start) on disk has a stub") }
+            else { return salvage(compactor.victim) }
             guard loadIntoMemory(slot) else { return nil }
         }
         compactor.resume(at: start.offset + size)
