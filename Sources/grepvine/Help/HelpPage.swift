@@ -89,7 +89,7 @@ enum HelpPage {
         "\(command.name) \(command.arguments)".trimmed
     }
 
-    private static func entry(_ example: UsageExample) -> String {
+    private static func entry(_ example: (line: String, explanation: String)) -> String {
         "  grepvine \(example.line)\n" + wrapped(example.explanation, indent: 10) + "\n"
     }
 
