@@ -172,8 +172,7 @@ extension RESPReplyScanner {
     /// Returns the size of the reply at the start of `bytes`, or nil if the reply is incomplete or
     /// invalid.
     fileprivate static func skipReply(_ bytes: UnsafeRawBufferPointer) -> Int? {
-        var scanner = RESPReplyScanner()
-        guard case .complete(let length) = scanner.scan(bytes) else { return nil }
-        return length
+        var scanner = RESPReplyScanner(limit: 512 << 20)
+        return try? scanner.scan(bytes)
     }
 }

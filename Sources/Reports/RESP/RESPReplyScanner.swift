@@ -21,98 +21,79 @@ extension RESPReplyError: CustomStringConvertible {
     }
 }
 
-/// Finds the end of a RESP reply, at any nesting depth, without decoding it. Scanning resumes where
-/// it stopped when more bytes arrive. A simple reply takes a few nanoseconds.
-package struct RESPReplyScanner: Sendable {
-    package enum Outcome: Hashable, Sendable {
-        case needMore
-        /// The reply is complete; the payload is its size in bytes.
-        case complete(Int)
-        case invalid(RESPReplyError)
+/// The first line of a RESP value, which is all of a simple value.
+struct RESPHeader {
+    let type: Unicode.Scalar
+    /// The number of bytes or entries that follow, or -1 for null; nil for a simple value.
+    let length: Int?
+    /// The offset just past the line's CRLF.
+    let end: Int
+
+    /// Returns nil if the line is incomplete.
+    init?(in bytes: UnsafeRawBufferPointer, at start: Int) throws(RESPReplyError) {
+        guard start < bytes.count, let base = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
+        else { return nil }
+        type = Unicode.Scalar(base[start])
+        switch type {
+        case "$", "=", "!", "*", "~", ">", "%", "|":
+            switch RESPLengthParseResult.parse(base, from: start + 1, to: bytes.count) {
+            case .incomplete: return nil
+            case .invalid: throw .invalidLength
+            case .length(let count, let next): (length, end) = (count, next)
+            }
+        case "+", "-", ":", "_", "#", ",", "(":
+            var index = start + 1
+            while index < bytes.count, base[index] != 0x0d {
+                if base[index] == 0x0a { throw .invalidValue }
+                index += 1
+            }
+            guard index - start <= RESPReplyScanner.maxLineLength else { throw .lineTooLong }
+            guard index + 1 < bytes.count else { return nil }
+            guard base[index + 1] == 0x0a else { throw .invalidValue }
+            (length, end) = (nil, index + 2)
+        default: throw .unknownType(base[start])
+        }
     }
 
+    var isString: Bool { type == "$" || type == "=" || type == "!" }
+
+    /// The offset of the next header: past the payload of a string.
+    var next: Int { if isString, let length, length >= 0 { end + length + 2 } else { end } }
+
+    /// The number of values that an aggregate contains.
+    var valueCount: Int {
+        isString ? 0 : max(length ?? 0, 0) * (type == "%" || type == "|" ? 2 : 1)
+    }
+}
+
+/// Finds the end of a RESP reply, at any nesting depth, without decoding it. Scanning resumes where
+/// it stopped when more bytes arrive.
+struct RESPReplyScanner {
     static let maxLineLength = 64 << 10
 
     /// The maximum size of one reply, in bytes.
-    package let limit: Int
+    let limit: Int
     /// The offset of the next value to scan, and the number of values still expected in this reply.
     private var offset = 0
     private var remainingValues = 1
 
-    package init(limit: Int = 512 << 20) { self.limit = limit }
+    init(limit: Int) { self.limit = limit }
 
-    /// Scans the reply at the start of `bytes`. After `needMore`, call again with the same bytes
-    /// plus the new input.
-    package mutating func scan(_ bytes: UnsafeRawBufferPointer) -> Outcome {
-        guard let start = bytes.baseAddress else { return .needMore }
-        let base = start.assumingMemoryBound(to: UInt8.self)
+    /// Returns the size of the reply at the start of `bytes`. After nil, call again with the same
+    /// bytes plus the new input.
+    mutating func scan(_ bytes: UnsafeRawBufferPointer) throws(RESPReplyError) -> Int? {
         while remainingValues > 0 {
-            if let outcome = step(base, bytes.count) { return outcome }
-        }
-        let length = offset
-        (offset, remainingValues) = (0, 1)
-        return .complete(length)
-    }
-
-    /// Skips one scalar value, or the header of an aggregate. Returns nil if scanning can continue.
-    private mutating func step(_ base: UnsafePointer<UInt8>, _ end: Int) -> Outcome? {
-        guard offset < end else { return .needMore }
-        switch base[offset] {
-        case UInt8(ascii: "$"), UInt8(ascii: "="), UInt8(ascii: "!"):
-            return skipLengthPrefixed(
-                base, end, isBulk: true, valuesPerEntry: 0, completedValues: 1)
-        case UInt8(ascii: "*"), UInt8(ascii: "~"), UInt8(ascii: ">"):
-            return skipLengthPrefixed(
-                base, end, isBulk: false, valuesPerEntry: 1, completedValues: 1)
-        case UInt8(ascii: "%"):
-            return skipLengthPrefixed(
-                base, end, isBulk: false, valuesPerEntry: 2, completedValues: 1)
-        // An attribute precedes the reply that it describes and does not count as a value.
-        case UInt8(ascii: "|"):
-            return skipLengthPrefixed(
-                base, end, isBulk: false, valuesPerEntry: 2, completedValues: 0)
-        case UInt8(ascii: "+"), UInt8(ascii: "-"), UInt8(ascii: ":"), UInt8(ascii: "_"),
-            UInt8(ascii: "#"), UInt8(ascii: ","), UInt8(ascii: "("):
-            return skipLine(base, end)
-        default: return .invalid(.unknownType(base[offset]))
-        }
-    }
-
-    private mutating func skipLengthPrefixed(
-        _ base: UnsafePointer<UInt8>, _ end: Int, isBulk: Bool, valuesPerEntry: Int,
-        completedValues: Int
-    ) -> Outcome? {
-        switch RESPLengthParseResult.parse(base, from: offset + 1, to: end) {
-        case .incomplete: return .needMore
-        case .invalid: return .invalid(.invalidLength)
-        case .length(let count, let start):
-            let bytes = isBulk && count >= 0 ? count + 2 : 0
-            let pending = remainingValues - completedValues + max(count, 0) * valuesPerEntry
+            guard let header = try RESPHeader(in: bytes, at: offset) else { return nil }
+            // An attribute precedes the reply that it describes and does not count as a value.
+            let pending = remainingValues - (header.type == "|" ? 0 : 1) + header.valueCount
+            let next = header.next
             // Reject an oversized reply early: each value still to come takes at least three bytes.
-            guard start + bytes + pending * 3 <= limit else {
-                return .invalid(.tooLong(limit: limit))
-            }
-            guard start + bytes <= end else { return .needMore }
-            if bytes > 0, base[start + count] != 0x0d || base[start + count + 1] != 0x0a {
-                return .invalid(.invalidLength)
-            }
-            remainingValues = pending
-            offset = start + bytes
-            return nil
+            if header.length != nil, next + pending * 3 > limit { throw .tooLong(limit: limit) }
+            guard next <= bytes.count else { return nil }
+            guard bytes[next - 2] == 0x0d, bytes[next - 1] == 0x0a else { throw .invalidLength }
+            (offset, remainingValues) = (next, pending)
         }
-    }
-
-    private mutating func skipLine(_ base: UnsafePointer<UInt8>, _ end: Int) -> Outcome? {
-        var index = offset + 1
-        while index < end, base[index] != 0x0d {
-            if base[index] == 0x0a { return .invalid(.invalidValue) }
-            index += 1
-        }
-        guard index - offset <= Self.maxLineLength else { return .invalid(.lineTooLong) }
-        guard index + 1 < end else { return .needMore }
-        guard base[index + 1] == 0x0a else { return .invalid(.invalidValue) }
-        offset = index + 2
-        remainingValues -= 1
-        return nil
+        defer { (offset, remainingValues) = (0, 1) }
+        return offset
     }
 }
