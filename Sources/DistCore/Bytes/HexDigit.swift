@@ -8,6 +8,22 @@ package func hexDigit(_ byte: UInt8) -> UInt8? {
     }
 }
 
+/// Removes percent-encoding. Returns nil if an escape is malformed.
+package func percentDecoded(_ text: Substring.UTF8View, plusIsSpace: Bool) -> [UInt8]? {
+    var bytes: [UInt8] = []
+    var rest = text.makeIterator()
+    while let byte = rest.next() {
+        if byte == UInt8(ascii: "%") {
+            guard let high = rest.next().flatMap(hexDigit), let low = rest.next().flatMap(hexDigit)
+            else { return nil }
+            bytes.append(high << 4 | low)
+        } else {
+            bytes.append(plusIsSpace && byte == UInt8(ascii: "+") ? UInt8(ascii: " ") : byte)
+        }
+    }
+    return bytes
+}
+
 extension [UInt8] {
     /// Decodes pairs of hexadecimal digits. Returns nil for any other text.
     package init?(hexadecimal text: some StringProtocol) {

@@ -70,18 +70,3 @@ package struct HTTPParameter: Hashable, Sendable {
     package let name: [UInt8]
     package let value: [UInt8]
 }
-
-private func percentDecoded(_ text: Substring.UTF8View, plusIsSpace: Bool) -> [UInt8]? {
-    var bytes: [UInt8] = []
-    var rest = text.makeIterator()
-    while let byte = rest.next() {
-        if byte == UInt8(ascii: "%") {
-            guard let high = rest.next().flatMap(hexDigit), let low = rest.next().flatMap(hexDigit)
-            else { return nil }
-            bytes.append(high << 4 | low)
-        } else {
-            bytes.append(plusIsSpace && byte == UInt8(ascii: "+") ? UInt8(ascii: " ") : byte)
-        }
-    }
-    return bytes
-}

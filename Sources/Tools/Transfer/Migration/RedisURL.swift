@@ -51,16 +51,9 @@ struct RedisURL: Hashable, Sendable {
     }
 
     private static func unescaped(_ text: ArraySlice<UInt8>) throws(CommandError) -> [UInt8] {
-        var (rest, bytes) = (text, [UInt8]())
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte)
-                continue
-            }
-            let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-            guard digits.count == 2 else { throw invalid("write % as %25 in a user or password") }
-            bytes.append(UInt8(digits[0] << 4 | digits[1]))
-            rest = rest.dropFirst(2)
+        let encoded = String(decoding: text, as: UTF8.self)
+        guard let bytes = percentDecoded(encoded[...].utf8, plusIsSpace: false) else {
+            throw invalid("write % as %25 in a user or password")
         }
         return bytes
     }
