@@ -1,5 +1,5 @@
 import GrepvineDocuments
-import GrepvineJSON
+package import GrepvineJSON
 import GrepvineTransport
 
 /// A JSON-RPC 2.0 request or notification from an MCP client.
@@ -118,12 +118,12 @@ struct MCPMessage {
 
 extension JSONValue {
     /// Returns a member of an object; nil if it is missing or null.
-    subscript(name: String) -> JSONValue? {
+    package subscript(name: String) -> JSONValue? {
         guard case .object(let members) = self else { return nil }
         return members.first { $0.name == name && $0.value != .null }?.value
     }
 
-    var string: String? { if case .text(let text) = self { text } else { nil } }
+    package var string: String? { if case .text(let text) = self { text } else { nil } }
 }
 
 extension String {

@@ -1,6 +1,7 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineDocuments
+import GrepvineHTTP
 import GrepvineJSON
 import GrepvineServer
 import GrepvineTools
@@ -56,9 +57,7 @@ private struct ReadinessProbe {
         let response = try response()
         if response.starts(with: "HTTP/1.1 200".utf8) { return }
         let body = response.firstIndex(of: UInt8(ascii: "{")).map { Array(response[$0...]) }
-        if let body, case .object(let members)? = try? JSONValue(decoding: body),
-            case .text(let reason)? = members.first(where: { $0.name == "detail" })?.value
-        {
+        if let body, let reason = (try? JSONValue(decoding: body))?["detail"]?.string {
             throw CommandError("not ready: \(reason)", .negative)
         }
         throw CommandError("not ready: \(address) sent an unexpected reply", .negative)

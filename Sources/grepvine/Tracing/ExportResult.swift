@@ -1,4 +1,5 @@
 import GrepvineDocuments
+import GrepvineHTTP
 import GrepvineJSON
 import GrepvineTools
 
@@ -65,13 +66,6 @@ enum ExportResult: Hashable, Sendable {
 }
 
 extension JSONValue {
-    fileprivate subscript(name: String) -> JSONValue? {
-        guard case .object(let members) = self else { return nil }
-        return members.first { $0.name == name }?.value
-    }
-
-    fileprivate var string: String? { if case .text(let text) = self { text } else { nil } }
-
     /// A 64-bit integer, which Protobuf's JSON format writes as a string or a number.
     fileprivate var integer: Int? {
         if case .number(let number) = self {
