@@ -6,13 +6,12 @@ import GrepvineJSON
 /// directly to each key's owners. The modes alternate each round, so that background load affects
 /// both equally.
 struct ClusterBench {
-
     private let console: Console
     private let values: ResolvedSettings
     private let access: ClientFactory
     private let workload: ClusterBenchWorkload
 
-    init(_ invocation: Invocation) throws(CommandError) {
+    init(_ invocation: Invocation) {
         console = invocation.console
         values = invocation.values
         access = invocation.cluster

@@ -15,11 +15,11 @@ extension Command {
                 + " of sync.",
         ]
     ) { invocation in
-        let values = invocation.values
-        return try await invocation.cluster.use { client in
-            var wait = SyncWaiter(client, invocation.console, timeout: values[.timeout])
+        try await invocation.cluster.use { client in
+            var wait = SyncWaiter(
+                client: client, console: invocation.console, timeout: invocation.values[.timeout])
             let isDone = try await wait.run()
-            wait.print(json: values[.json], isDone: isDone)
+            invocation.print(wait.text(isDone: isDone), json: wait.json(isDone: isDone))
             return isDone ? .success : .negative
         }
     }
@@ -28,28 +28,22 @@ extension Command {
 /// Polls all members until the data that each held at the start is known to be on all replicas.
 private struct SyncWaiter {
     /// The synchronisation state that one member last reported.
-    private struct NodeSyncState: Encodable {
+    struct NodeSyncState: Encodable {
         let name: String
         let inSync: Bool
         let state: String
     }
 
-    private let client: GrepvineClient
-    private let console: Console
-    private let timeout: Duration
+    let client: GrepvineClient
+    let console: Console
+    let timeout: Duration
     private let startedAt = ContinuousClock.now
     /// The latest state of each member.
-    private var nodes: [NodeSyncState] = []
-    private var lastMemberList: MemberList?
-    private var throttle = ProgressThrottle()
+    var nodes: [NodeSyncState] = []
+    var lastMemberList: MemberList?
+    var throttle = ProgressThrottle()
     /// Names of live nodes that are visible in gossip but are not cluster members.
-    private var nonMembers: [String]?
-
-    init(_ client: GrepvineClient, _ console: Console, timeout: Duration) {
-        self.client = client
-        self.console = console
-        self.timeout = timeout
-    }
+    var nonMembers: [String]?
 
     /// Polls until all members are in sync. Returns false on timeout.
     mutating func run() async throws -> Bool {
@@ -111,19 +105,18 @@ private struct SyncWaiter {
         return parts.isEmpty ? "comparing" : parts.joined(separator: ", ")
     }
 
-    func print(json: Bool, isDone: Bool) {
-        if json {
-            let output = JSONWriter.line { json in
-                json.member("in_sync", isDone)
-                json.member("milliseconds", elapsed.wholeMilliseconds)
-                json.member("nodes", encoding: nodes)
-                json.member("non_members", nonMembers ?? [])
-            }
-            console.output.write(output)
-        } else if isDone {
-            console.output.write("in sync: all earlier writes have reached all of their replicas\n")
-        } else {
-            console.output.write("not in sync after \(timeout): \(progress)\n")
+    func text(isDone: Bool) -> String {
+        isDone
+            ? "in sync: all earlier writes have reached all of their replicas\n"
+            : "not in sync after \(timeout): \(progress)\n"
+    }
+
+    func json(isDone: Bool) -> String {
+        JSONWriter.line { json in
+            json.member("in_sync", isDone)
+            json.member("milliseconds", elapsed.wholeMilliseconds)
+            json.member("nodes", encoding: nodes)
+            json.member("non_members", nonMembers ?? [])
         }
     }
 }

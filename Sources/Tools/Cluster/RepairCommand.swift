@@ -21,11 +21,11 @@ extension Command {
             },
             startsRepair: true)
         return try await invocation.cluster.use { client in
-            var watch = RepairMonitor(client, request, invocation.console)
+            var watch = RepairMonitor(client: client, request: request, console: invocation.console)
             let memberList = try await MemberList.fetch(client)
             try await watch.start(on: memberList)
             if values[.watchRepair] { try await watch.wait(for: memberList) }
-            watch.print(json: values[.json])
+            invocation.print(watch.table, json: watch.json + "\n")
             if watch.isMissingReplies { return .partial }
             if values[.watchRepair] { return watch.reachedAllReplicas ? .success : .negative }
             return memberList.members.allSatisfy { $0.liveness == .alive } ? .success : .partial
@@ -35,20 +35,14 @@ extension Command {
 
 /// Starts anti-entropy repair on all live members and tracks their progress.
 private struct RepairMonitor {
-    private let client: GrepvineClient
-    private let request: RepairRequest
-    private let console: Console
+    let client: GrepvineClient
+    let request: RepairRequest
+    let console: Console
     private let startedAt = ContinuousClock.now
-    private var nodes: [(member: GrepvineMember, report: RepairReport)] = []
-    private var throttle = ProgressThrottle()
+    var nodes: [(member: GrepvineMember, report: RepairReport)] = []
+    var throttle = ProgressThrottle()
     /// Whether a live member failed to return its repair report.
-    private(set) var isMissingReplies = false
-
-    init(_ client: GrepvineClient, _ request: RepairRequest, _ console: Console) {
-        self.client = client
-        self.request = request
-        self.console = console
-    }
+    var isMissingReplies = false
 
     /// Starts repair on each live member, skipping those that own none of the requested partitions.
     mutating func start(on memberList: MemberList) async throws {
@@ -124,11 +118,7 @@ private struct RepairMonitor {
         }.joined(separator: "; ")
     }
 
-    func print(json: Bool) {
-        console.output.write(json ? self.json + "\n" : table)
-    }
-
-    private var table: String {
+    var table: String {
         let columns = [
             "name", "partitions", "differ", "dirty", "recovering", "unreachable", "hints",
             "last sync",
@@ -146,7 +136,7 @@ private struct RepairMonitor {
         return TextTable.text([columns] + rows, leftAligned: 1)
     }
 
-    private var json: String {
+    var json: String {
         JSONWriter.text { json in
             json.objects(of: nodes) { json, node in
                 json.member("name", node.member.name)

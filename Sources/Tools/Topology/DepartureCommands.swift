@@ -18,16 +18,13 @@ extension Command {
             let names = invocation.names.filter {
                 !invocation.values[.ifMember] || !first.members(named: [$0]).isEmpty
             }
-            guard !names.isEmpty else {
-                invocation.print(first)
-                return .success
-            }
+            guard !names.isEmpty else { return invocation.print(first) }
             let named = first.members(named: names).map(\.member.id)
             let started = try await watcher.submit(.leave(names))
             guard !invocation.values[.noWait] else {
-                return try await invocation.finish(&watcher) { _, _ in true }
+                return try await watcher.finish { _, _ in true }
             }
-            let code = try await invocation.finish(&watcher) { report, _ in
+            try await watcher.finish { report, _ in
                 let remaining = named.compactMap(report.topology.member)
                 guard remaining.allSatisfy({ $0.state == .leaving }) else {
                     throw CommandError("the leave was aborted", .negative)
@@ -37,7 +34,6 @@ extension Command {
             for member in named.compactMap(started.member) {
                 try await watcher.awaitExit(of: member)
             }
-            return code
         }
     }
 
@@ -67,7 +63,7 @@ extension Command {
                 console.warn("warning: \(warning)")
             }
             let waits = !invocation.values[.noWait]
-            return try await invocation.finish(&watcher) { report, _ in
+            try await watcher.finish { report, _ in
                 !waits || report.topology.plan == nil
             }
         }

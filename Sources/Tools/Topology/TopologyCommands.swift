@@ -16,11 +16,10 @@ extension Command {
     ) { invocation in
         try await invocation.watchTopology { watcher in
             guard invocation.values[.wait] else {
-                invocation.print(try await watcher.fetch())
-                return .success
+                return invocation.print(try await watcher.fetch())
             }
             var quiet = QuietCondition()
-            return try await invocation.finish(&watcher) { quiet.holds(in: $0, at: $1) }
+            try await watcher.finish { quiet.holds(in: $0, at: $1) }
         }
     }
 
@@ -105,26 +104,15 @@ extension Invocation {
     /// The positional arguments as text.
     var names: [String] { arguments.map(\.description) }
 
-    func watchTopology(_ body: (inout TopologyWatcher) async throws -> ExitCode) async throws
+    /// Runs a command that succeeds unless it throws.
+    func watchTopology(_ body: (inout TopologyWatcher) async throws -> Void) async throws
         -> ExitCode
     {
         try await cluster.use { client in
-            var watcher = TopologyWatcher(
-                client, console, timeout: values[.waitLimit])
-            return try await body(&watcher)
+            var watcher = TopologyWatcher(client, self)
+            try await body(&watcher)
+            return .success
         }
-    }
-
-    /// Waits until `isDone` or the timeout, and prints the last report.
-    func finish(
-        _ watcher: inout TopologyWatcher, until isDone: (TopologyReport, Duration) throws -> Bool
-    ) async throws -> ExitCode {
-        let (report, isFinished) = try await watcher.wait(until: isDone)
-        print(report)
-        guard isFinished else {
-            throw CommandError("--timeout expired; the cluster continues by itself", .negative)
-        }
-        return .success
     }
 
     func print(_ report: TopologyReport) {
@@ -138,7 +126,7 @@ extension Invocation {
             _ = try await watcher.fetch()
             let started = try await watcher.submit(change)
             let waits = values[.wait]
-            return try await finish(&watcher) { report, _ in
+            try await watcher.finish { report, _ in
                 if case .join = change {
                     for member in started.members where member.state == .joining {
                         if let now = report.topology.member(member.id), now.state != .leaving {

@@ -5,7 +5,8 @@ import GrepvineDistCore
 /// when that one fails or leaves.
 struct TopologyWatcher {
     private let client: GrepvineClient
-    private let console: Console
+    private let invocation: Invocation
+    /// The limit for all waiting together; nil for none.
     private let timeout: Duration?
     private let startedAt = ContinuousClock.now
     /// The nodes to ask, beginning with the one that replied last.
@@ -20,9 +21,10 @@ struct TopologyWatcher {
     private static let startupTime = Duration.seconds(5)
     private static let maxExitTime = Duration.seconds(60)
 
-    /// - Parameter timeout: The limit for all waiting together; nil for none.
-    init(_ client: GrepvineClient, _ console: Console, timeout: Duration?) {
-        (self.client, self.console, self.timeout) = (client, console, timeout)
+    init(_ client: GrepvineClient, _ invocation: Invocation) {
+        (self.client, self.invocation, timeout) = (
+            client, invocation, invocation.values[.waitLimit]
+        )
         addresses = client.configuration.seeds
     }
 
@@ -88,13 +90,22 @@ struct TopologyWatcher {
                 if showsProgress, let line = progress.line(for: report, at: elapsed),
                     let text = throttle.textIfDue(line, at: elapsed)
                 {
-                    console.printMessage(text)
+                    invocation.console.printMessage(text)
                 }
             }
             if isExpired, let report = last.report { return (report, false) }
             // A report can plan an entire join, so constant polls would keep a slow node from it.
             let pause = min((elapsed - askedAt) * 2, requestTimeout ?? client.configuration.timeout)
             try await Task.sleep(for: max(Self.pollInterval, pause))
+        }
+    }
+
+    /// Waits until `isDone` or the timeout, and prints the last report.
+    mutating func finish(until isDone: (TopologyReport, Duration) throws -> Bool) async throws {
+        let (report, isFinished) = try await wait(until: isDone)
+        invocation.print(report)
+        guard isFinished else {
+            throw CommandError("--timeout expired; the cluster continues by itself", .negative)
         }
     }
 

@@ -11,11 +11,8 @@ extension Command {
                 + " produce. With --server, shows the settings of a running node instead."
         ]
     ) { invocation in
-        let output = invocation.console.output
         let listed = try await settings(invocation)
-        output.write(
-            invocation.values[.json]
-                ? SettingFormatter.json(listed) : SettingFormatter.table(listed))
+        invocation.print(SettingFormatter.table(listed), json: SettingFormatter.json(listed))
         return .success
     }
 

@@ -83,9 +83,7 @@ private struct Importer {
         let sender = BatchSender(
             client: client, nodes: nodes.map(\.address), template: options.emptyBatch(stem: stem),
             retries: retries)
-        let report = ImportReport(
-            name: input.name, size: size, isJSON: invocation.values[.json],
-            showsName: invocation.arguments.count > 1, console: invocation.console)
+        let report = ImportReport(name: input.name, size: size, invocation)
         let run = ImportRun(options, sender: sender, report: report)
         let evictions = await EvictionCheck(client, invocation.console)
         let jobs = JobCalls(client: client, retries: retries)
@@ -151,9 +149,7 @@ private struct Importer {
                 return !retries.isStopped()
             }
             if !isComplete { noteStop() }
-            let loss = await evictions.problem()
-            if let loss { run.report.note(loss) }
-            return run.report.finish(job: nil, isComplete: isComplete && loss == nil)
+            return await run.report.finish(job: nil, isComplete: isComplete, evictions)
         } catch {
             noteStop()
             throw error
@@ -189,8 +185,6 @@ private struct Importer {
         let isComplete = worker.job.state == .completed
         if !isComplete { noteStop() }
         try file.checkSize()
-        let loss = await evictions.problem()
-        if let loss { run.report.note(loss) }
-        return run.report.finish(job: worker.job, isComplete: isComplete && loss == nil)
+        return await run.report.finish(job: worker.job, isComplete: isComplete, evictions)
     }
 }

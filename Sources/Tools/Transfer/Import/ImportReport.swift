@@ -8,11 +8,8 @@ final class ImportReport {
 
     /// The counts of the lines that this process has handled.
     private(set) var own = JobCounts()
-    private let console: Console
+    private let invocation: Invocation
     private let name: String
-    private let isJSON: Bool
-    /// Whether the summary names the input, because there are several.
-    private let showsName: Bool
     private var progress: TransferProgress
     private var namedLines = 0
     private var hasHinted = false
@@ -20,10 +17,9 @@ final class ImportReport {
     private var errors: [JobError] = []
 
     /// - Parameter size: The size of the input in bytes; 0 if it is unknown.
-    init(name: String, size: Int, isJSON: Bool, showsName: Bool = false, console: Console) {
-        self.showsName = showsName
-        (self.console, self.name, self.isJSON) = (console, name, isJSON)
-        progress = TransferProgress("documents", totalBytes: size, on: console)
+    init(name: String, size: Int, _ invocation: Invocation) {
+        (self.name, self.invocation) = (name, invocation)
+        progress = TransferProgress("documents", totalBytes: size, on: invocation.console)
     }
 
     func note(_ message: String) {
@@ -67,7 +63,11 @@ final class ImportReport {
     /// Prints the summary and returns the exit code.
     ///
     /// - Parameter job: The job of a file, whose counts include other runs; nil for a stream.
-    func finish(job: Job?, isComplete: Bool) -> ExitCode {
+    func finish(job: Job?, isComplete hasEnded: Bool, _ evictions: EvictionCheck) async -> ExitCode
+    {
+        let loss = await evictions.problem()
+        if let loss { note(loss) }
+        let isComplete = hasEnded && loss == nil
         let counts = job?.counts ?? own
         if let job, counts.rejected > own.rejected {
             note(
@@ -77,27 +77,23 @@ final class ImportReport {
         }
         progress.clear()
         let seconds = (progress.elapsedSeconds * 10).rounded() / 10
-        if isJSON {
-            console.output.write(
-                JSONWriter.line { json in
-                    if showsName { json.member("file", name) }
-                    json.member("job", job?.id)
-                    json.member("complete", isComplete)
-                    json.member("stored", counts.applied)
-                    json.member("rejected", counts.rejected)
-                    json.member("stored_by_this_run", own.applied)
-                    json.member("seconds", seconds)
-                })
-        } else {
-            let share =
-                counts.applied == own.applied
-                ? "" : " (\(own.applied.grouped) by this run)"
-            console.output.write(
-                (showsName ? "\(name): " : "")
-                    + "imported \(counts.applied.grouped) documents\(share),"
-                    + " \(counts.rejected.grouped) rejected, in \(seconds) s"
-                    + "\(isComplete ? "" : "; the import is incomplete")\n")
+        let showsName = invocation.arguments.count > 1
+        let json = JSONWriter.line { json in
+            if showsName { json.member("file", name) }
+            json.member("job", job?.id)
+            json.member("complete", isComplete)
+            json.member("stored", counts.applied)
+            json.member("rejected", counts.rejected)
+            json.member("stored_by_this_run", own.applied)
+            json.member("seconds", seconds)
         }
+        let share = counts.applied == own.applied ? "" : " (\(own.applied.grouped) by this run)"
+        let text: String =
+            (showsName ? "\(name): " : "")
+            + "imported \(counts.applied.grouped) documents\(share),"
+            + " \(counts.rejected.grouped) rejected, in \(seconds) s"
+            + "\(isComplete ? "" : "; the import is incomplete")\n"
+        invocation.print(text, json: json)
         return isComplete && counts.rejected == 0 ? .success : .partial
     }
 

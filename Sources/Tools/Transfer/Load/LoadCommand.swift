@@ -37,34 +37,32 @@ struct LoadRun {
     }
 
     private let walk: DocumentWalk
-    private let console: Console
+    private let invocation: Invocation
     private let naming: PathToKeyMapping
-    private let maxDocuments: Int
     private let level: GrepvineConsistency?
     private let maxValueSize: Int
-    private let isJSON: Bool
     private let cluster: ClientFactory
 
     init(_ invocation: Invocation, _ walk: DocumentWalk) {
         let values = invocation.values
         self.walk = walk
-        console = invocation.console
+        self.invocation = invocation
         naming = PathToKeyMapping(
             prefix: values[.addedPrefix], strip: values[.strip])
-        maxDocuments = values[.concurrency]
         level = values[.consistency]
         maxValueSize = values[.maxValueSize]
-        isJSON = values[.json]
         cluster = invocation.cluster
     }
 
     func run(_ client: GrepvineClient) async -> ExitCode {
+        let console = invocation.console
         let evictions = await EvictionCheck(client, console)
         var progress = TransferProgress(
             "files", total: walk.files.count, totalBytes: walk.totalBytes, on: console)
         var report = LoadReport(walk)
         var files = walk.files.makeIterator()
-        await UploadWindow(maxCount: maxDocuments).run { () -> (DocumentFile, Int)? in
+        let window = UploadWindow(maxCount: invocation.values[.concurrency])
+        await window.run { () -> (DocumentFile, Int)? in
             files.next().map { ($0, $0.size) }
         } upload: { file in
             await store(file, client)
@@ -81,8 +79,7 @@ struct LoadRun {
         progress.clear()
         for line in report.lines { console.printMessage(line) }
         let seconds = progress.elapsedSeconds
-        console.output.write(
-            isJSON ? report.json(seconds: seconds) : report.summary(seconds: seconds))
+        invocation.print(report.summary(seconds: seconds), json: report.json(seconds: seconds))
         return await evictions.finish(report.exitCode)
     }
 
