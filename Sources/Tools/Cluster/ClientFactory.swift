@@ -4,25 +4,22 @@ import GrepvineTransport
 
 /// Creates a cluster client from a command's flags and keeps it open for the duration of a closure.
 package struct ClientFactory: Sendable {
-    private static let missingAuthority = CommandError(
-        "--tls-cert and --tls-key require --tls-ca or --tls-dir")
-
     private var configuration: GrepvineClientConfiguration
-    /// Whether a certificate is given without a CA, which must not fall back to plaintext.
-    private var lacksAuthority = false
-    /// Why the credentials could not be read; reported when a client is needed.
-    private var credentialError: CommandError?
+    /// Why the credentials or the TLS flags are unusable; reported when a client is needed.
+    private var setupError: CommandError?
 
     init(_ values: ResolvedSettings, name: String, console: Console) {
         configuration = GrepvineClientConfiguration(seeds: values[.server])
         configuration.name = "grepvine \(name)"
         configuration.tls = Self.tls(values)
-        lacksAuthority =
-            configuration.tls == nil && (values.isSet(.tlsCert) || values.isSet(.tlsKey))
+        // A certificate without a CA must not fall back to plaintext.
+        if configuration.tls == nil, values.isSet(.tlsCert) || values.isSet(.tlsKey) {
+            setupError = CommandError("--tls-cert and --tls-key require --tls-ca or --tls-dir")
+        }
         do {
             configuration.credentials = try CredentialLoader.configured(values, console)
         } catch {
-            credentialError = error
+            setupError = error
         }
         switch name {
         case "grep", "keys", "backup create", "export":
@@ -71,8 +68,7 @@ package struct ClientFactory: Sendable {
 
     /// Runs `body` with a new client. A client error is rethrown as a `CommandError`.
     package func use<Value>(_ body: (GrepvineClient) async throws -> Value) async throws -> Value {
-        if let credentialError { throw credentialError }
-        if lacksAuthority { throw Self.missingAuthority }
+        if let setupError { throw setupError }
         do {
             return try await withClient(configuration, body)
         } catch let failure as GrepvineFailure {
