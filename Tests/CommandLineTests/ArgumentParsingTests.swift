@@ -48,7 +48,9 @@ struct ArgumentParsingTests {
 
     @Test("the last value wins silently only for the flags where ripgrep does the same")
     func overridden() {
-        let silent = Setting.all.filter { $0.repeatPolicy == .lastWins && $0.kind != .toggle }
+        let silent = Setting.all.filter {
+            $0.isRipgrepFlag && !$0.kind.isList && $0.kind != .toggle
+        }
         #expect(
             Set(silent.map(\.flag)) == [
                 "max-count", "after-context", "before-context",

@@ -26,7 +26,7 @@ package enum SettingOrigin: Hashable, Sendable {
 /// environment, then configuration file, then default.
 package struct ResolvedSettings: Sendable {
     /// The value of one setting and its source.
-    private struct Value: Hashable, Sendable {
+    private struct Value {
         /// The setting's raw values: exactly one, unless the setting is a list.
         var parts: [RawArgument]
         var origin: SettingOrigin
@@ -43,7 +43,7 @@ package struct ResolvedSettings: Sendable {
     package init(_ settings: [Setting]) { self.settings = settings }
 
     /// Validates and sets a value, replacing any from an earlier source. A repeated flag
-    /// accumulates, overrides or is rejected, according to the setting's repeat policy.
+    /// accumulates, overrides or is rejected, depending on the setting.
     package mutating func set(
         _ setting: Setting, to argument: RawArgument, from origin: SettingOrigin
     )
@@ -59,15 +59,16 @@ package struct ResolvedSettings: Sendable {
         if case .flag(let flag) = origin {
             flagOrder.append(setting)
             if case .flag = values[setting]?.origin {
-                switch setting.repeatPolicy {
-                case .accumulate:
+                if setting.kind.isList {
                     values[setting]?.parts += parts
                     return
-                case .lastWins: break
-                case .lastWinsWithWarning:
+                }
+                if setting.kind != .toggle, !setting.isRipgrepFlag {
+                    // Operators override the settings of a node in wrapper scripts.
+                    guard setting.commands.contains("serve") else {
+                        throw CommandError("\(flag) cannot be given more than once")
+                    }
                     warnings.append("\(flag) was given more than once; using the last value")
-                case .reject:
-                    throw CommandError("\(flag) cannot be given more than once")
                 }
             }
         }

@@ -28,18 +28,6 @@ package class Setting: Hashable, @unchecked Sendable {
         }
     }
 
-    /// The effect of giving a flag more than once.
-    enum RepeatPolicy: Hashable, Sendable {
-        case accumulate
-        /// The last value wins silently, as in ripgrep, so that users can override the flags of an
-        /// alias.
-        case lastWins
-        /// The last value wins, with a warning. Used for node settings, which operators override in
-        /// wrapper scripts.
-        case lastWinsWithWarning
-        case reject
-    }
-
     /// The heading under which help lists a setting.
     package enum Section: String, CaseIterable, Sendable {
         case node = "Node"
@@ -76,7 +64,8 @@ package class Setting: Hashable, @unchecked Sendable {
     package let binding: (any Sendable)?
     /// Whether the value is redacted in error messages and `config show`.
     let isSecret: Bool
-    private let isRipgrepFlag: Bool
+    /// Whether a repeated flag overrides silently, as in ripgrep, where it may follow an alias.
+    let isRipgrepFlag: Bool
     /// The declaration through which a variant is read.
     private let original: Setting?
 
@@ -130,12 +119,6 @@ package class Setting: Hashable, @unchecked Sendable {
     }
 
     package func hash(into hasher: inout Hasher) { hasher.combine(flag) }
-
-    var repeatPolicy: RepeatPolicy {
-        if kind.isList { return .accumulate }
-        if kind == .toggle || isRipgrepFlag { return .lastWins }
-        return commands.contains("serve") ? .lastWinsWithWarning : .reject
-    }
 
     /// The environment variable, such as `GREPVINE_RESP_PORT`; nil for a command-line-only flag.
     package var environmentName: String? {
