@@ -20,17 +20,12 @@ package struct ClusterHealth: Sendable {
     }
 
     package let problems: [String]
-    package let title: String
-    package let nodes: [MemberHealth]
-    package let warnings: [String]
+    package private(set) var title = ""
+    package private(set) var nodes: [MemberHealth] = []
+    package private(set) var warnings: [String] = []
 
     /// Creates a report without members, for a cluster that has not formed yet.
-    package init(problems: [String]) {
-        self.problems = problems
-        title = ""
-        nodes = []
-        warnings = []
-    }
+    package init(problems: [String]) { self.problems = problems }
 
     package init(_ memberList: MemberList, _ nodes: [MemberHealth]) {
         self.nodes = nodes

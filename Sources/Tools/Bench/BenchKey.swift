@@ -11,7 +11,9 @@ struct BenchKey {
     private static let digits = Array("0123456789abcdef".utf8)
 
     static func key(_ number: Int) -> GrepvineKey {
-        let name = scatter(UInt64(number))
+        // The generator is a bijection, so keys never collide.
+        var generator = SeededGenerator(seed: UInt64(number))
+        let name = generator.next()
         // The low byte comes first, and the high digit within each byte.
         let shifts = (0..<length).lazy.map { 4 * ($0 ^ 1) }
         return GrepvineKey([UInt8](shifts.map { digits[Int((name >> $0) & 15)] }))
@@ -20,11 +22,5 @@ struct BenchKey {
     /// The key of counter `number`, which other clients can derive to verify the increments.
     static func counter(_ number: Int) -> GrepvineKey {
         GrepvineKey(Array("counter:\(number)".utf8))
-    }
-
-    /// Mixes the bits of `number`. The mapping is a bijection, so keys never collide.
-    private static func scatter(_ number: UInt64) -> UInt64 {
-        var generator = SeededGenerator(seed: number)
-        return generator.next()
     }
 }

@@ -27,9 +27,8 @@ extension Command {
                 return try await cancellingOnSignal {
                     try await client.withLease(name, ttl: ttl, acquireTimeout: wait) { lease in
                         if let code = deferredSignalExitCode() { return code }
-                        return try await ChildProcess(commandLine).run([
-                            "GREPVINE_LEASE_TOKEN": lease.token.description
-                        ])
+                        setenv("GREPVINE_LEASE_TOKEN", lease.token.description, 1)
+                        return try await runChildProcess(commandLine)
                     }
                 }
             } catch let failure as GrepvineFailure where failure.code == .conflict {
@@ -65,38 +64,23 @@ private func deferredSignalExitCode() -> ExitCode? {
     return number == 0 ? nil : ExitCode(rawValue: 128 + number)
 }
 
-/// A child process that inherits this process's terminal, open files and environment.
-private struct ChildProcess {
-    private let commandLine: [[UInt8]]
-
-    init(_ commandLine: [[UInt8]]) { self.commandLine = commandLine }
-
-    /// Runs the process until it exits. If the task is cancelled, sends SIGTERM and keeps waiting.
-    func run(_ variables: [String: String]) async throws -> ExitCode {
-        for (name, value) in variables { setenv(name, value, 1) }
-        let process = start()
-        guard process > 0 else {
-            let name = String(decoding: commandLine[0], as: UTF8.self)
-            throw CommandError("\(name): \(String(cString: strerror(Int32(-process))))")
-        }
-        return await withTaskCancellationHandler {
-            await withCheckedContinuation { continuation in
-                _ = WorkerThread.detach("child-process") {
-                    continuation.resume(
-                        returning: ExitCode(rawValue: grepvine_wait_process(process)))
-                }
-            }
-        } onCancel: {
-            kill(pid_t(process), SIGTERM)
-        }
+/// Runs a process that inherits this one's terminal, open files and environment, until it exits.
+/// If the task is cancelled, sends SIGTERM and keeps waiting.
+private func runChildProcess(_ commandLine: [[UInt8]]) async throws -> ExitCode {
+    let arguments: [UnsafeMutablePointer<CChar>?] = commandLine.map { $0.withPath { strdup($0) } }
+    let process = grepvine_spawn_process(arguments + [nil])
+    for argument in arguments { free(argument) }
+    guard process > 0 else {
+        let name = String(decoding: commandLine[0], as: UTF8.self)
+        throw CommandError("\(name): \(String(cString: strerror(Int32(-process))))")
     }
-
-    private func start() -> Int64 {
-        var arguments = commandLine.map { word in
-            (word + [0]).withUnsafeBytes { strdup($0.bindMemory(to: CChar.self).baseAddress!) }
+    return await withTaskCancellationHandler {
+        await withCheckedContinuation { continuation in
+            _ = WorkerThread.detach("child-process") {
+                continuation.resume(returning: ExitCode(rawValue: grepvine_wait_process(process)))
+            }
         }
-        defer { for argument in arguments { free(argument) } }
-        arguments.append(nil)
-        return grepvine_spawn_process(arguments)
+    } onCancel: {
+        kill(pid_t(process), SIGTERM)
     }
 }

@@ -37,12 +37,8 @@ extension [RawArgument] {
     /// The arguments of this process, without the executable's name. `CommandLine.arguments` is
     /// avoided because it repairs invalid UTF-8, which would silently change a binary key.
     package static var ofProcess: [RawArgument] {
-        var arguments: [RawArgument] = []
-        var index = 1
-        while index < Int(CommandLine.argc), let argument = CommandLine.unsafeArgv[index] {
-            arguments.append(RawArgument(pointer: argument))
-            index += 1
+        (0..<Int(CommandLine.argc)).dropFirst().compactMap { index in
+            CommandLine.unsafeArgv[index].map { RawArgument(pointer: $0) }
         }
-        return arguments
     }
 }

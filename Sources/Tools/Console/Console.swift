@@ -22,7 +22,7 @@ package struct Console: Sendable {
             errors: BufferedOutput(descriptor: STDERR_FILENO),
             variables: CurrentProcess.environment,
             hostName: HostName.current, readFile: FileReader.read,
-            onInterrupt: ShutdownSignals.install)
+            onInterrupt: { ShutdownSignals.install(stop: $0) })
     }
 
     /// Writes one line to standard error and flushes it.

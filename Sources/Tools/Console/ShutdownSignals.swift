@@ -13,16 +13,11 @@ package enum ShutdownSignals {
         return (ends[1], ends[0])
     }()
 
-    /// Installs the handlers of a command that has nothing to reload.
-    package static func install(_ stop: @escaping @Sendable () -> Void) {
-        install(reload: nil, stop: stop)
-    }
-
     /// Installs the handlers. The closures run on a dedicated thread, `stop` at the first signal.
     /// This works even if the parent process blocked or ignored the signals, as shells do with
     /// SIGINT for background jobs.
     package static func install(
-        reload: (@Sendable () -> Void)?, stop: @escaping @Sendable () -> Void
+        reload: (@Sendable () -> Void)? = nil, stop: @escaping @Sendable () -> Void
     ) {
         let stopsOnHangUp = isatty(STDERR_FILENO) == 1 && !isHangUpIgnored
         let handled = [SIGINT, SIGTERM] + (stopsOnHangUp || reload != nil ? [SIGHUP] : [])

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// Totals of matches and printed bytes, for `--stats` and the JSON summary.
-struct GrepStatistics: Hashable, Sendable {
+struct GrepStatistics: Sendable {
     private(set) var documents = 0
     private(set) var matchingLines = 0
     private(set) var matches = 0

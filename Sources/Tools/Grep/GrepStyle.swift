@@ -1,7 +1,7 @@
 import GrepvineReports
 
 /// The output options of `grep`, which correspond to ripgrep's flags.
-struct GrepStyle: Hashable, Sendable {
+struct GrepStyle: Sendable {
     /// The kind of output printed for each matching document.
     enum Format: Hashable, Sendable {
         /// Matching lines and any context lines.
@@ -102,19 +102,12 @@ extension GrepStyle {
         endsLinesWithCRLF = values[.crlf]
         maxColumns = values[.maxColumns]
         previewsLongLines = values[.maxColumnsPreview]
-        setSeparators(values)
-    }
-
-    private mutating func setSeparators(_ values: ResolvedSettings) {
-        if let separator = values[.fieldMatchSeparator] {
-            matchSeparator = Self.unescaped(separator.bytes)
+        func separator(_ flag: Flag<RawArgument?>) -> [UInt8]? {
+            values[flag].map { Self.unescaped($0.bytes) }
         }
-        if let separator = values[.fieldContextSeparator] {
-            contextFieldSeparator = Self.unescaped(separator.bytes)
-        }
-        if let separator = values[.contextSeparator] {
-            groupSeparator = Self.unescaped(separator.bytes)
-        }
+        matchSeparator = separator(.fieldMatchSeparator) ?? matchSeparator
+        contextFieldSeparator = separator(.fieldContextSeparator) ?? contextFieldSeparator
+        groupSeparator = separator(.contextSeparator) ?? groupSeparator
         if values[.noContextSeparator] { groupSeparator = nil }
     }
 

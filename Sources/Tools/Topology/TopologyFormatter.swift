@@ -53,8 +53,6 @@ extension TopologyFormatter {
     }
 
     private static func percent(_ part: Int, of whole: Int) -> String {
-        let tenths = (part * 1000 + whole / 2) / max(1, whole)
-        return "\(tenths / 10).\(tenths % 10)%"
+        Int64((part * 1000 + whole / 2) / max(1, whole)).fixedPoint(decimals: 1) + "%"
     }
-
 }

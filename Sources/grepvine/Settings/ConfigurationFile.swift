@@ -19,15 +19,8 @@ struct ConfigurationFile {
             throw CommandError("\(path): line \(line): invalid JSON: \(error.reason)")
         }
         guard case .object = root else { throw CommandError("\(path): must be a JSON object") }
-        var entries: [(key: String, text: String)] = []
-        do throws(CommandError) {
-            try Self.flatten(root, at: "", into: &entries)
-        } catch {
-            throw CommandError("\(path): \(error.message)")
-        }
-        self.entries = entries.sorted { $0.key < $1.key }
-        for (entry, next) in zip(self.entries, self.entries.dropFirst()) where entry.key == next.key
-        {
+        entries = try Self.flatten(root, at: "", in: path).sorted { $0.key < $1.key }
+        for (entry, next) in zip(entries, entries.dropFirst()) where entry.key == next.key {
             throw CommandError("\(path): \(entry.key) is set twice")
         }
     }
@@ -47,28 +40,27 @@ struct ConfigurationFile {
         }
     }
 
-    private static func flatten(
-        _ value: JSONValue, at key: String, into entries: inout [(key: String, text: String)]
-    ) throws(CommandError) {
+    private static func flatten(_ value: JSONValue, at key: String, in path: String)
+        throws(CommandError) -> [(key: String, text: String)]
+    {
         switch value {
         case .object(let members):
+            var entries: [(key: String, text: String)] = []
             for member in members {
                 let name = key.isEmpty ? member.name : "\(key).\(member.name)"
-                try flatten(member.value, at: name, into: &entries)
+                entries += try flatten(member.value, at: name, in: path)
             }
+            return entries
         case .array(let elements):
-            var texts: [String] = []
-            for element in elements {
-                guard let text = element.scalar else {
-                    throw CommandError(
-                        "\(key): an array may contain only strings, numbers and booleans")
-                }
-                texts.append(text)
+            let texts = elements.compactMap(\.scalar)
+            guard texts.count == elements.count else {
+                throw CommandError(
+                    "\(path): \(key): an array may contain only strings, numbers and booleans")
             }
-            entries.append((key, texts.joined(separator: ",")))
+            return [(key, texts.joined(separator: ","))]
         default:
-            guard let text = value.scalar else { throw CommandError("\(key): null is not allowed") }
-            entries.append((key, text))
+            if let text = value.scalar { return [(key, text)] }
+            throw CommandError("\(path): \(key): null is not allowed")
         }
     }
 

@@ -1,20 +1,19 @@
 /// Finds "did you mean" suggestions for a misspelled command, flag or setting.
 enum SpellingSuggestion {
     /// Returns the candidate with the smallest edit distance, if that is at most a third of the
-    /// longer name. Otherwise returns the only candidate that begins with `name`, or nil.
+    /// longer name. Otherwise returns the only candidate that begins with `name`, if that has at
+    /// least three bytes, or nil.
     static func nearest(to name: String, among candidates: some Sequence<String>) -> String? {
         let target = Array(name.lowercased().utf8)
-        var best: (distance: Int, name: String)?
-        for candidate in candidates {
+        let close = candidates.compactMap { candidate -> (distance: Int, name: String)? in
             let bytes = Array(candidate.lowercased().utf8)
             let limit = max(1, max(target.count, bytes.count) / 3)
             let distance = editDistance(target, bytes)
-            guard distance <= limit else { continue }
-            if best.map({ (distance, candidate) < ($0.distance, $0.name) }) ?? true {
-                best = (distance, candidate)
-            }
+            return distance <= limit ? (distance, candidate) : nil
         }
-        return best?.name ?? uniqueCompletion(name, among: candidates)
+        if let best = close.min(by: { $0 < $1 }) { return best.name }
+        let longer = candidates.filter { $0.hasPrefix(name) }
+        return name.utf8.count >= 3 && longer.count == 1 ? longer[0] : nil
     }
 
     /// Returns `; did you mean NAME?`, or an empty string if no candidate is close.
@@ -46,15 +45,5 @@ enum SpellingSuggestion {
             (beforeLast, last) = (last, current)
         }
         return last[right.count]
-    }
-
-    /// Returns the only candidate that begins with `name`, provided that `name` has at least three
-    /// bytes.
-    private static func uniqueCompletion(_ name: String, among candidates: some Sequence<String>)
-        -> String?
-    {
-        guard name.utf8.count >= 3 else { return nil }
-        let longer = candidates.filter { $0.hasPrefix(name) }
-        return longer.count == 1 ? longer[0] : nil
     }
 }
