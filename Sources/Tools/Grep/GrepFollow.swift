@@ -31,14 +31,14 @@ struct GrepFollow: FeedPrinter {
         guard !values.isSet(.grep(.consistency)) || request.query.consistency == .quorum else {
             throw CommandError("--follow always searches the existing documents at QUORUM")
         }
-        let options = try FeedOptions(
-            values, start: values[.skipExisting] ? .now : .existing, cursor: request.query.cursor,
-            limit: request.isQuiet ? 1 : request.query.limit, duration: request.timeout)
         var (query, grep) = (ChangeQuery(), request.query)
         (grep.limit, grep.cursor) = (nil, nil)
         query.grep = grep
+        query.start = values[.skipExisting] ? .now : .existing
         let follow = request.isQuiet ? nil : GrepFollow(printer: GrepPrinter(request.style))
-        return FeedRun(query, options, follow, invocation.console)
+        return try FeedRun(
+            query, cursor: request.query.cursor, limit: request.isQuiet ? 1 : request.query.limit,
+            duration: request.timeout, follow, invocation)
     }
 
     mutating func print(_ event: ChangeEvent, to bytes: inout [UInt8]) {

@@ -23,7 +23,12 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     private static var saveInterval: Int64 { 1_000_000_000 }
 
     private var query: ChangeQuery
-    private let options: FeedOptions
+    private let cursorFile: CursorFile?
+    /// The number of changes or documents after which the command ends.
+    private let limit: Int?
+    /// The time after which the command ends.
+    private let duration: Duration?
+    private let values: ResolvedSettings
     private let console: Console
     /// The printer; nil if the exit code is the only result.
     private var printer: Printer?
@@ -34,9 +39,18 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     private var checkpoint: ChangeBatch?
     private var lastSave: Int64?
 
-    init(_ query: ChangeQuery, _ options: FeedOptions, _ printer: Printer?, _ console: Console) {
-        (self.query, self.options, self.printer, self.console) = (query, options, printer, console)
-        self.query.start = options.start
+    /// - Parameter query: Its start applies only if there is no cursor.
+    init(
+        _ query: ChangeQuery, cursor given: String?, limit: Int?, duration: Duration?,
+        _ printer: Printer?, _ invocation: Invocation
+    ) throws(CommandError) {
+        (self.query, self.limit, self.duration, self.printer) = (query, limit, duration, printer)
+        (values, console) = (invocation.values, invocation.console)
+        cursorFile = values[.cursorFile].map(CursorFile.init)
+        guard given == nil || cursorFile == nil else {
+            throw CommandError("--cursor cannot be used with --cursor-file")
+        }
+        if let cursor = try cursorFile?.read() ?? given { self.query.start = .cursor(cursor) }
     }
 
     /// Reads the feed until a flag, a signal or a closed output ends it.
@@ -46,7 +60,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
             return try await run.readAndFinish(client)
         }
         console.onInterrupt { task.cancel() }
-        let timer = options.duration.map { duration in
+        let timer = duration.map { duration in
             Task {
                 try await Task.sleep(for: duration)
                 task.cancel()
@@ -63,7 +77,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     private mutating func readAndFinish(_ client: GrepvineClient) async throws -> ExitCode {
         let end: End
         do {
-            end = try await read(FeedReader(client, query, retryFor: options.retryFor))
+            end = try await read(FeedReader(client, query, retryFor: values[.feedRetry]))
         } catch is CancellationError {
             end = .stopped
         } catch let failure as GrepvineFailure {
@@ -80,7 +94,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
 
     private mutating func read(_ reader: FeedReader) async throws -> End {
         while true {
-            var batch = try await reader.next(maxUpdates: (options.limit ?? .max) - updates)
+            var batch = try await reader.next(maxUpdates: (limit ?? .max) - updates)
             updates += batch.events.count(where: \.isUpdate)
             let isWritten = try write(batch)
             warn(about: batch)
@@ -90,8 +104,8 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
                 checkpoint = batch
                 try saveCursor(isFinal: false)
             }
-            if updates == options.limit { return .limit }
-            if options.endsWhenCaughtUp, batch.isCaughtUp { return .caughtUp }
+            if updates == limit { return .limit }
+            if values[.once], batch.isCaughtUp { return .caughtUp }
         }
     }
 
@@ -131,7 +145,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     }
 
     private mutating func saveCursor(isFinal: Bool) throws(CommandError) {
-        guard let file = options.cursorFile, let cursor = checkpoint?.cursor else { return }
+        guard let file = cursorFile, let cursor = checkpoint?.cursor else { return }
         let now = CurrentProcess.monotonicNanoseconds
         if !isFinal, let lastSave, now - lastSave < Self.saveInterval { return }
         try file.write(cursor)
@@ -141,7 +155,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     /// Saves the last cursor, or prints it if there is no cursor file.
     private mutating func handOverCursor() throws(CommandError) {
         try saveCursor(isFinal: true)
-        guard options.cursorFile == nil, printer != nil, let cursor = checkpoint?.cursor else {
+        guard cursorFile == nil, printer != nil, let cursor = checkpoint?.cursor else {
             return
         }
         console.warn("continue with --cursor \(cursor)")
@@ -151,15 +165,15 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     private func problem(at end: End) -> String? {
         if hasGap { return "the feed had a gap" }
         // Without a printer, the first match is the whole result.
-        if end == .limit, options.start == .existing, checkpoint == nil, printer != nil {
+        if end == .limit, query.start == .existing, checkpoint == nil, printer != nil {
             return "--limit was reached among the existing keys, so there is no cursor"
         }
         guard end == .stopped || end == .caughtUp else { return nil }
         if missingPartitions > 0 { return Self.delayed(missingPartitions) }
         guard end == .stopped else { return nil }
-        if options.endsWhenCaughtUp { return "stopped before the feed had caught up" }
+        if values[.once] { return "stopped before the feed had caught up" }
         guard checkpoint == nil else { return nil }
-        return options.start == .existing
+        return query.start == .existing
             ? "stopped before all existing keys were read" : "stopped before the feed began"
     }
 

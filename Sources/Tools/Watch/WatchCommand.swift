@@ -21,16 +21,15 @@ extension Command {
         guard !values[.existing] || !values.isGiven(.watchCursor) else {
             throw CommandError("--existing cannot be used with --cursor")
         }
-        let options = try FeedOptions(
-            values, start: values[.existing] ? .existing : .now, cursor: values[.watchCursor],
-            limit: values[.watchLimit], duration: values[.waitLimit])
         var query = ChangeQuery()
+        query.start = values[.existing] ? .existing : .now
         query.prefix = try GrepvineKey.checkedPrefix(invocation.arguments.first?.bytes ?? [])
         query.includesValues = values[.printValues]
         query.includesExpiries = values[.expiries]
-        let printer = ChangePrinter(isJSON: values[.json])
-        return try await invocation.cluster.use(
-            FeedRun(query, options, printer, invocation.console).run)
+        let feed = try FeedRun(
+            query, cursor: values[.watchCursor], limit: values[.watchLimit],
+            duration: values[.waitLimit], ChangePrinter(isJSON: values[.json]), invocation)
+        return try await invocation.cluster.use(feed.run)
     }
 }
 
