@@ -2,7 +2,7 @@ import GrepvineTools
 
 /// Generates the `--help` pages from the command and setting tables.
 enum HelpPage {
-    private static let width = 100
+    private static let layout = TextLayout(width: 100)
 
     /// The page of `grepvine --help`, which fits 24 lines of 80 columns.
     static var overview: String {
@@ -57,21 +57,17 @@ enum HelpPage {
     /// `--help-all`.
     static func page(for command: Command, showsAllFlags: Bool = false) -> String {
         var text = "Usage: grepvine \(command.name) [FLAGS] \(command.arguments)".trimmed + "\n\n"
-        text += wrapped(command.summary, indent: 0) + "\n"
+        text += layout.paragraph(command.summary, indent: 0)
         for paragraph in command.stabilityNote + command.details {
-            text += "\n" + wrapped(paragraph, indent: 0) + "\n"
+            text += "\n" + layout.paragraph(paragraph, indent: 0)
         }
         if !command.subcommands.isEmpty {
             text += "\nSubcommands:\n" + list(command.subcommands) + "\n"
         }
         text += "\nExamples:\n" + command.examples.map(entry).joined()
         let settings = command.settings
-        let common =
-            showsAllFlags
-            ? []
-            : command.commonFlags.compactMap { flag in
-                settings.first { $0 == flag }
-            }
+        let shown: [Setting] = showsAllFlags ? [] : command.commonFlags
+        let common = shown.compactMap { flag in settings.first { $0 == flag } }
         guard common.isEmpty else {
             text += "\nCommon flags:\n" + common.map(entry).joined()
             let rest = settings.count - common.count
@@ -90,7 +86,7 @@ enum HelpPage {
     }
 
     private static func entry(_ example: (line: String, explanation: String)) -> String {
-        "  grepvine \(example.line)\n" + wrapped(example.explanation, indent: 10) + "\n"
+        "  grepvine \(example.line)\n" + indented(example.explanation)
     }
 
     private static func entry(_ setting: Setting) -> String {
@@ -100,13 +96,11 @@ enum HelpPage {
         if let off = setting.shortNegation { line += ", -\(off), --no-\(setting.flag)" }
         let notes = setting.notes
         let help = setting.help + (notes.isEmpty ? "" : " [\(notes.joined(separator: ", "))]")
-        return line + "\n" + wrapped(help, indent: 10) + "\n"
+        return line + "\n" + indented(help)
     }
 
-    private static func wrapped(_ text: String, indent: Int) -> String {
-        let margin = String(repeating: " ", count: indent)
-        return String(
-            TextLayout(width: width).paragraph(text, prefix: margin, indent: indent).dropLast())
+    private static func indented(_ text: String) -> String {
+        layout.paragraph(text, prefix: String(repeating: " ", count: 10), indent: 10)
     }
 }
 

@@ -77,13 +77,7 @@ enum ManualPage {
     /// Escapes text for roff: backslashes, hyphens, and a leading `.` or `'`, which would start a
     /// request.
     private static func escaped(_ text: String) -> String {
-        let text = text.flatMap { letter -> [Character] in
-            switch letter {
-            case "\\": ["\\", "e"]
-            case "-": ["\\", "-"]
-            default: [letter]
-            }
-        }
-        return text.first == "." || text.first == "'" ? "\\&" + String(text) : String(text)
+        let text = text.replacing("\\", with: "\\e").replacing("-", with: "\\-")
+        return text.first == "." || text.first == "'" ? "\\&" + text : text
     }
 }

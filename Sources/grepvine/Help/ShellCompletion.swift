@@ -46,10 +46,7 @@ enum ShellCompletion {
 
     /// Single-quotes `text` for a shell.
     static func quoted(_ text: String) -> String {
-        "'"
-            + text.split(separator: "'", omittingEmptySubsequences: false).joined(
-                separator: "'\\''")
-            + "'"
+        "'" + text.replacing("'", with: "'\\''") + "'"
     }
 
     /// Returns the first sentence of `help` without its full stop, for a completion menu.
