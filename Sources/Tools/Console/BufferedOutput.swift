@@ -69,17 +69,13 @@ package final class BufferedOutput: @unchecked Sendable {
             if count >= 0 {
                 sent += count
             } else if errno == EAGAIN {
-                waitUntilWritable(descriptor)
+                var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+                _ = poll(&entry, 1, -1)
             } else if errno != EINTR {
                 isPipeBroken = errno == EPIPE
                 hasFailed = true
             }
         }
         pending.removeAll(keepingCapacity: true)
-    }
-
-    private func waitUntilWritable(_ descriptor: Int32) {
-        var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-        _ = poll(&entry, 1, -1)
     }
 }

@@ -175,15 +175,9 @@ enum Graphemes {
     static func prefix(_ count: Int, of text: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
         // In practice no grapheme cluster exceeds 64 bytes, so the rest need not be decoded.
         let head = text.prefix(count < 1 << 20 ? count * 64 : text.count)
-        guard let decoded = String(validating: head, as: UTF8.self) else {
-            return prefixOfInvalidUTF8(count, of: text)
+        if let decoded = String(validating: head, as: UTF8.self) {
+            return text.prefix(decoded.prefix(count).utf8.count)
         }
-        return text.prefix(decoded.prefix(count).utf8.count)
-    }
-
-    private static func prefixOfInvalidUTF8(_ count: Int, of text: ArraySlice<UInt8>) -> ArraySlice<
-        UInt8
-    > {
         var end = text.startIndex
         for _ in 0..<count where end < text.endIndex {
             end += 1

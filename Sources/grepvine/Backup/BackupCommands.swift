@@ -30,7 +30,10 @@ extension Command {
                     switch result {
                     case .failure(let failure): unreadable.append((key, failure))
                     case .success(let entry):
-                        try writer.add(Record(key, entry))
+                        let record = Record(
+                            key: key, version: entry.version, kind: .value, expiry: entry.expiry,
+                            contentType: entry.contentType, value: entry.value)
+                        try writer.add(record)
                         progress.add(bytes: entry.value.count)
                     }
                 }
@@ -119,14 +122,6 @@ extension BackupManifest {
         return "grepvine: the backup is incomplete: \(missing.grouped) of"
             + " \(Partition.count.grouped) partitions could not be read in full when"
             + " it was created"
-    }
-}
-
-extension Record {
-    fileprivate init(_ key: GrepvineKey, _ entry: GrepvineEntry) {
-        self.init(
-            key: key, version: entry.version, kind: .value, expiry: entry.expiry,
-            contentType: entry.contentType, value: entry.value)
     }
 }
 

@@ -7,21 +7,16 @@ enum CommandLineTool {
     static func run(_ arguments: [RawArgument], on console: Console) async -> ExitCode {
         do {
             let code = try await dispatch(arguments, on: console)
-            if console.output.flush() { return code }
-            return report("cannot write to standard output", .failure, on: console)
-        } catch let commandError as CommandError {
-            return report(commandError.message, commandError.code, on: console)
+            guard console.output.flush() else {
+                throw CommandError("cannot write to standard output")
+            }
+            return code
         } catch {
-            return report("\(error)", .failure, on: console)
+            let failure = error as? CommandError ?? CommandError("\(error)")
+            _ = console.output.flush()
+            console.warn(failure.message)
+            return failure.code
         }
-    }
-
-    private static func report(
-        _ message: String, _ code: ExitCode, on console: Console
-    ) -> ExitCode {
-        _ = console.output.flush()
-        console.warn(message)
-        return code
     }
 
     private static func dispatch(_ arguments: [RawArgument], on console: Console) async throws

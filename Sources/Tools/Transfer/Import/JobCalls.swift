@@ -42,8 +42,7 @@ struct JobCalls: Sendable {
         try await retries.run { () throws(GrepvineFailure) in
             do throws(GrepvineFailure) {
                 return try await client.job(.create(.importFile(work), id: id, restarts: true)).job
-            } catch {
-                guard error.code == .jobExists else { throw error }
+            } catch  where error.code == .jobExists {
                 return nil
             }
         }
@@ -52,8 +51,7 @@ struct JobCalls: Sendable {
     private func find(_ id: String) async throws(GrepvineFailure) -> Job? {
         do {
             return try await send(.show(id)).job
-        } catch {
-            guard error.code == .unknownJob else { throw error }
+        } catch  where error.code == .unknownJob {
             return nil
         }
     }
