@@ -111,11 +111,8 @@ extension RedisConnection {
         }
         commandStats.users[id] = caller.name
         _ = revalidate(node: node)
-        if let hello {
-            hello.apply(to: RedisCommandContext(self), node, reply: &text)
-        } else {
-            text.appendOK()
-        }
+        let reply = hello?.apply(to: RedisCommandContext(self), node) ?? .ok
+        encoder.append(reply, state.version, to: &text)
         return text.bytes
     }
 }

@@ -46,10 +46,10 @@ struct ReplyEncoder {
                 DatabaseKeyPrefix.translated(reply, from: database), nullEncoding: nullEncoding,
                 part.version, to: &output)
         case .response(.explanation(let explanation)):
-            append(explanation, part.version, to: &output)
+            append(Self.reply(from: explanation), part.version, to: &output)
         case .response(.access(let report)):
             if case .access(let reply) = part.format {
-                ACLSubcommands.append(report, as: reply, to: &output)
+                append(ACLSubcommands.reply(from: report, as: reply), part.version, to: &output)
             }
         case .response(.hits):
             if case .grep(let grep) = part.format {
@@ -109,7 +109,7 @@ struct ReplyEncoder {
 
     /// - Parameter isInStreams: Whether the reply is part of that of XREADGROUP, in which a null
     ///   stands for the array of a deleted entry's fields.
-    private func append(
+    func append(
         _ commandReply: CommandReply, _ version: RESPVersion, isInStreams: Bool = false,
         to output: inout IOBuffer
     ) {
@@ -174,21 +174,13 @@ struct ReplyEncoder {
         for name in names { output.appendBulk(name) }
     }
 
-    private func append(
-        _ explanation: KeyPlacement, _ version: RESPVersion, to output: inout IOBuffer
-    ) {
-        output.appendMapHeader(5, version)
-        output.appendBulk("slot")
-        output.appendInteger(Int(explanation.slot.number))
-        output.appendBulk("partition")
-        output.appendInteger(Int(explanation.partition.number))
-        output.appendBulk("epoch")
-        output.appendInteger(Int64(clamping: explanation.epoch))
-        output.appendBulk("owners")
-        output.appendArrayHeader(explanation.owners.count)
-        for owner in explanation.owners { output.appendBulk(owner.name) }
-        output.appendBulk("route")
-        output.appendBulk(explanation.route)
+    private static func reply(from explanation: KeyPlacement) -> CommandReply {
+        .fields([
+            "slot": .count(Int(explanation.slot.number)),
+            "partition": .count(Int(explanation.partition.number)),
+            "epoch": .integer(Int64(clamping: explanation.epoch)),
+            "owners": .texts(explanation.owners.map(\.name)), "route": .text(explanation.route),
+        ])
     }
 }
 

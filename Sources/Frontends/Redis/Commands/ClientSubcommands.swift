@@ -2,57 +2,42 @@ import GrepvineDistCore
 import GrepvineEngine
 package import GrepvineReplication
 package import GrepvineServices
-import GrepvineTransport
 
 /// The subcommands of CLIENT.
 enum ClientSubcommands {
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) throws(RESPArgumentError) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
-        case ("ID", 2): client.reply(&output) { $0.appendInteger(Int64(clamping: client.id)) }
-        case ("GETNAME", 2):
-            client.reply(&output) {
-                client.state.name.isEmpty
-                    ? $0.appendNull(client.state.version) : $0.appendBulk(client.state.name)
-            }
+        case ("ID", 2): return .integer(Int64(clamping: client.id))
+        case ("GETNAME", 2): return client.state.name.isEmpty ? .null : .text(client.state.name)
         case ("SETNAME", 3):
             let name = String(argument: arguments[2])
             guard ClientState.isValidName(name) else {
-                return client.reply(error: ErrorReply.invalidName("Client names"), &output)
+                return .error(ErrorReply.invalidName("Client names"))
             }
             client.state.name = name
-            client.reply(&output) { $0.appendOK() }
-        case ("SETINFO", 4): setInfo(client, arguments, &output)
-        case ("INFO", 2): list(client, ClientFilter(ids: [client.id]), node)
-        case ("LIST", 2...):
-            do throws(RESPArgumentError) {
-                list(client, try ClientFilter(arguments), node)
-            } catch {
-                client.reply(error: error.text, &output)
-            }
-        case ("KILL", 3...): kill(client, arguments, node, &output)
-        case ("GETREDIR", 2): client.reply(&output) { $0.appendInteger(client.state.redirection) }
-        case ("TRACKING", 3...):
-            TrackingSubcommands.setTracking(client, arguments, node: node, &output)
-        case ("TRACKINGINFO", 2): TrackingSubcommands.describe(client, &output)
-        case ("REPLY", 3):
-            setReplyMode(client, String(argument: arguments[2]).uppercasedKeyword, &output)
+            return .ok
+        case ("SETINFO", 4): return setInfo(client, arguments)
+        case ("INFO", 2): return list(client, ClientFilter(ids: [client.id]), node)
+        case ("LIST", 2...): return list(client, try ClientFilter(arguments), node)
+        case ("KILL", 3...): return try kill(client, arguments, node)
+        case ("GETREDIR", 2): return .integer(client.state.redirection)
+        case ("TRACKING", 3...): return try TrackingSubcommands.setTracking(client, arguments, node)
+        case ("TRACKINGINFO", 2): return TrackingSubcommands.describe(client)
+        case ("REPLY", 3): return try setReplyMode(client, arguments)
         case ("UNBLOCK", 3...4):
             let reason =
                 arguments.count == 4 ? String(argument: arguments[3]).uppercasedKeyword : "TIMEOUT"
             guard let target = UInt64(String(argument: arguments[2])),
                 ["TIMEOUT", "ERROR"].contains(reason)
-            else { return client.reply(error: "ERR syntax error", &output) }
-            let wasUnblocked = node.unblock(target, withError: reason == "ERROR")
-            client.reply(&output) { $0.appendInteger(wasUnblocked ? 1 : 0) }
-        case ("CACHING", 3): TrackingSubcommands.setCaching(client, arguments, &output)
-        case ("NO-EVICT", 3), ("NO-TOUCH", 3), ("CAPA", 3...):
-            client.reply(&output) { $0.appendOK() }
+            else { throw .syntax }
+            return .flag(node.unblock(target, withError: reason == "ERROR"))
+        case ("CACHING", 3): return TrackingSubcommands.setCaching(client, arguments)
+        case ("NO-EVICT", 3), ("NO-TOUCH", 3), ("CAPA", 3...): return .ok
         case ("HELP", 2):
-            client.replyWithHelp(
+            return .help(
                 "CLIENT",
                 [
                     (
@@ -104,69 +89,67 @@ enum ClientSubcommands {
                         "Unblock a client of this node that is blocked in a command such"
                             + " as BLPOP."
                     ),
-                ], &output)
-        default: client.rejectSubcommand("CLIENT", subcommand, &output)
+                ])
+        default: return .unknownSubcommand(subcommand, of: "CLIENT")
         }
     }
 
     private static func setReplyMode(
-        _ client: RedisCommandContext, _ mode: String, _ output: inout IOBuffer
-    ) {
-        switch mode {
+        _ client: RedisCommandContext, _ arguments: RESPArguments
+    ) throws(RESPArgumentError) -> CommandReply? {
+        switch String(argument: arguments[2]).uppercasedKeyword {
         case "OFF": client.setReplyMode(.off)
         case "SKIP": client.setReplyMode(.skipsNext)
         case "ON":
             client.setReplyMode(.on)
-            client.reply(&output) { $0.appendOK() }
-        default: client.reply(error: "ERR syntax error", &output)
+            return .ok
+        default: throw .syntax
         }
+        return nil
     }
 
     private static func setInfo(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments
+    ) -> CommandReply {
         let attribute = String(argument: arguments[2])
         let value = String(argument: arguments[3])
         guard ClientState.isValidName(value) else {
-            return client.reply(error: ErrorReply.invalidName(attribute), &output)
+            return .error(ErrorReply.invalidName(attribute))
         }
         switch attribute.uppercasedKeyword {
         case "LIB-NAME": client.state.library.name = value
         case "LIB-VER": client.state.library.version = value
         default:
-            return client.reply(error: "ERR Unrecognized option '\(attribute)'", &output)
+            return .error("ERR Unrecognized option '\(attribute)'")
         }
-        client.reply(&output) { $0.appendOK() }
+        return .ok
     }
 
     /// Implements CLIENT LIST and CLIENT INFO through an effect, because only the runtime knows the
     /// other connections.
     private static func list(
         _ client: RedisCommandContext, _ filter: ClientFilter, _ node: Node
-    ) {
+    ) -> CommandReply? {
         let number = client.reserveReply(.clientList)
         node.context.perform(.listClients(filter, number))
+        return nil
     }
 
     /// Implements CLIENT KILL. The `ip:port` form replies OK; the filter form replies with the
     /// number of clients closed.
     private static func kill(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
-        _ output: inout IOBuffer
-    ) {
-        do throws(RESPArgumentError) {
-            var filter = ClientFilter(ids: nil)
-            if arguments.count == 3 {
-                filter.address = String(argument: arguments[2])
-            } else {
-                filter = try ClientFilter(
-                    killing: arguments, by: client.id, users: client.commandStats.users)
-            }
-            let number = client.reserveReply(arguments.count == 3 ? .clientKill : .commandReply)
-            node.context.perform(.disconnect(filter, number))
-        } catch {
-            client.reply(error: error.text, &output)
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) throws(RESPArgumentError) -> CommandReply? {
+        var filter = ClientFilter(ids: nil)
+        if arguments.count == 3 {
+            filter.address = String(argument: arguments[2])
+        } else {
+            filter = try ClientFilter(
+                killing: arguments, by: client.id, users: client.commandStats.users)
         }
+        let number = client.reserveReply(arguments.count == 3 ? .clientKill : .commandReply)
+        node.context.perform(.disconnect(filter, number))
+        return nil
     }
 }
 

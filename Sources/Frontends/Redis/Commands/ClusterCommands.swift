@@ -46,9 +46,7 @@ enum ClusterCommands {
         }
     ]
 
-    private static let noOp: RESPCommandSpec.Handler = { client, _, _, output in
-        client.reply(&output) { $0.appendOK() }
-    }
+    private static let noOp = replying { _, _, _ in .ok }
 
     /// Returns the error that redirects a command in cluster mode: MOVED if another node is the
     /// key's master, CROSSSLOT if the keys span slots. Returns nil if the command can run here.
@@ -83,7 +81,7 @@ enum ClusterCommands {
         switch (subcommand, arguments.count) {
         case ("KEYSLOT", 3):
             let slot = Slot(ofName: arguments[2].bytes)
-            client.reply(&output) { $0.appendInteger(Int(slot.number)) }
+            client.reply(.count(Int(slot.number)), &output)
         case ("COUNTKEYSINSLOT", 3), ("GETKEYSINSLOT", 4):
             guard let number = UInt16(String(argument: arguments[2])), number < Slot.count else {
                 return client.reply(error: "ERR Invalid slot", &output)
@@ -96,31 +94,22 @@ enum ClusterCommands {
             let keys = Self.keys(
                 in: Slot(number: number), of: client.state.database, within: scope, limit: limit,
                 node)
-            client.reply(&output) {
-                guard arguments.count == 4 else { return $0.appendInteger(keys.count) }
-                $0.appendArrayHeader(keys.count)
-                for key in keys { $0.appendBulk(key) }
-            }
-        case ("MYID", 2):
-            let id = node.id.redisID
-            client.reply(&output) { $0.appendBulk(id) }
+            let names = keys.map(CommandReply.bytes)
+            client.reply(arguments.count == 4 ? .array(names) : .count(keys.count), &output)
+        case ("MYID", 2): client.reply(.text(node.id.redisID), &output)
         case ("INFO", 2):
             let report = InfoReport.clusterInfo(node)
             client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("NODES", 2):
             let report = InfoReport.clusterNodes(node, reachedAt: client.localHost)
             client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
-        case ("SLOTS", 2):
+        case ("SLOTS", 2), ("SHARDS", 2):
             let view = RedisClusterView(node, reachedAt: client.localHost)
-            let members = node.context.topology?.members ?? []
-            client.reply(&output) { append(slotsOf: view, members, &$0) }
-        case ("SHARDS", 2):
-            let view = RedisClusterView(node, reachedAt: client.localHost)
-            let members = node.context.topology?.members ?? []
-            client.reply(&output) { append(client, shardsOf: view, members, &$0) }
-        case ("REPLICAS", 3), ("SLAVES", 3): client.reply(&output) { $0.appendArrayHeader(0) }
+            let describe = subcommand == "SLOTS" ? slots : shards
+            client.reply(.array(describe(view, node.context.topology?.members ?? [])), &output)
+        case ("REPLICAS", 3), ("SLAVES", 3): client.reply(.array([]), &output)
         case ("HELP", 2):
-            client.replyWithHelp(
+            let help = CommandReply.help(
                 "CLUSTER",
                 [
                     (
@@ -144,8 +133,9 @@ enum ClusterCommands {
                     ),
                     ("SHARDS", "Return each master and its slot ranges."),
                     ("SLOTS", "Return each slot range and its master."),
-                ], &output)
-        default: client.rejectSubcommand("CLUSTER", subcommand, &output)
+                ])
+            client.reply(help, &output)
+        default: client.reply(.unknownSubcommand(subcommand, of: "CLUSTER"), &output)
         }
     }
 
@@ -170,57 +160,34 @@ enum ClusterCommands {
         return keys
     }
 
-    private static func append(
-        slotsOf view: RedisClusterView, _ members: [Member],
-        _ output: inout IOBuffer
-    ) {
-        let served = view.ranges.filter { $0.master != nil }
-        output.appendArrayHeader(served.count)
-        for range in served {
-            guard let master = range.master else { continue }
-            output.appendArrayHeader(3)
-            output.appendInteger(Int(range.first.number))
-            output.appendInteger(Int(range.last.number))
-            output.appendArrayHeader(4)
-            output.appendBulk(view.endpoints[master].address.host)
-            output.appendInteger(Int(view.endpoints[master].respPort))
-            output.appendBulk(members[master].id.redisID)
-            output.appendArrayHeader(0)
+    private static func slots(of view: RedisClusterView, _ members: [Member]) -> [CommandReply] {
+        view.ranges.compactMap { range in
+            guard let master = range.master else { return nil }
+            let (address, port, _) = view.endpoints[master]
+            let id = members[master].id.redisID
+            let node: [CommandReply] = [
+                .text(address.host), .count(Int(port)), .text(id), .array([]),
+            ]
+            return .array(bounds(of: range) + [.array(node)])
         }
     }
 
-    /// Writes the reply to CLUSTER SHARDS, with one shard per reachable member.
-    private static func append(
-        _ client: RedisCommandContext, shardsOf view: RedisClusterView, _ members: [Member],
-        _ output: inout IOBuffer
-    ) {
-        let reachable = members.indices.filter { view.endpoints[$0].availability != .unavailable }
-        output.appendArrayHeader(reachable.count)
-        for index in reachable {
-            let ranges = view.ranges(of: index)
-            output.appendMapHeader(2, client.state.version)
-            output.appendBulk("slots")
-            output.appendArrayHeader(ranges.count * 2)
-            for range in ranges {
-                output.appendInteger(Int(range.first.number))
-                output.appendInteger(Int(range.last.number))
-            }
-            output.appendBulk("nodes")
-            output.appendArrayHeader(1)
-            output.appendMapHeader(7, client.state.version)
-            output.appendBulk("id")
-            output.appendBulk(members[index].id.redisID)
-            output.appendBulk("port")
-            output.appendInteger(Int(view.endpoints[index].respPort))
-            let host = view.endpoints[index].address.host
-            for (name, value) in [("ip", host), ("endpoint", host), ("role", "master")] {
-                output.appendBulk(name)
-                output.appendBulk(value)
-            }
-            output.appendBulk("replication-offset")
-            output.appendInteger(0)
-            output.appendBulk("health")
-            output.appendBulk("online")
+    private static func bounds(of range: RedisClusterView.MasterRange) -> [CommandReply] {
+        [.count(Int(range.first.number)), .count(Int(range.last.number))]
+    }
+
+    /// Returns the elements of the reply to CLUSTER SHARDS, one per reachable member.
+    private static func shards(of view: RedisClusterView, _ members: [Member]) -> [CommandReply] {
+        members.indices.compactMap { index in
+            let (address, port, availability) = view.endpoints[index]
+            guard availability != .unavailable else { return nil }
+            let node = CommandReply.fields([
+                "id": .text(members[index].id.redisID), "port": .count(Int(port)),
+                "ip": .text(address.host), "endpoint": .text(address.host), "role": .text("master"),
+                "replication-offset": .integer(0), "health": .text("online"),
+            ])
+            let slots = view.ranges(of: index).flatMap(bounds)
+            return .fields(["slots": .array(slots), "nodes": .array([node])])
         }
     }
 }

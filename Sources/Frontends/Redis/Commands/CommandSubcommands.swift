@@ -1,24 +1,21 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineTransport
+import GrepvineEngine
 
 /// The subcommands of COMMAND, which describe the command table.
 enum CommandSubcommands {
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) throws(RESPArgumentError) -> CommandReply {
         let subcommand = arguments.count > 1 ? String(argument: arguments[1]).uppercasedKeyword : ""
         let named = arguments.dropFirst(2).map { RESPCommandSpec.named($0) }
         switch subcommand {
-        case "": client.reply(&output) { append(client, RESPCommandSpec.table, &$0) }
-        case "COUNT": client.reply(&output) { $0.appendInteger(RESPCommandSpec.table.count) }
-        case "INFO":
-            client.reply(&output) {
-                append(client, named.isEmpty ? RESPCommandSpec.table : named, &$0)
-            }
-        case "LIST": list(client, arguments, &output)
+        case "": return .array(RESPCommandSpec.table.map(describe))
+        case "INFO": return .array((named.isEmpty ? RESPCommandSpec.table : named).map(describe))
+        case "COUNT": return .count(RESPCommandSpec.table.count)
+        case "LIST": return try list(arguments)
         case "HELP":
-            client.replyWithHelp(
+            return .help(
                 "COMMAND",
                 [
                     (
@@ -39,83 +36,49 @@ enum CommandSubcommands {
                         "LIST [FILTERBY <MODULE <name>|ACLCAT <category>|PATTERN <glob>>]",
                         "Return the names of all commands, optionally filtered."
                     ),
-                ], &output)
-        case "GETKEYS": keys(client, arguments, &output)
+                ])
+        case "GETKEYS": return keys(arguments)
         case "DOCS":
             let specs = named.isEmpty ? RESPCommandSpec.table : named.compactMap { $0 }
-            client.reply(&output) { append(client, documentation: specs, &$0) }
+            return .map(specs.flatMap { [.text($0.name), documentation(of: $0.definition)] })
         default:
-            client.reply(
-                error: "ERR unknown subcommand '\(subcommand)'. Try COMMAND HELP.", &output)
+            return .error("ERR unknown subcommand '\(subcommand)'. Try COMMAND HELP.")
         }
     }
 
-    private static func append(
-        _ client: RedisCommandContext, _ specs: [RESPCommandSpec?], _ output: inout IOBuffer
-    ) {
-        output.appendArrayHeader(specs.count)
-        for spec in specs {
-            guard let spec else {
-                output.appendNull(client.state.version)
-                continue
-            }
-            output.appendArrayHeader(10)
-            output.appendBulk(spec.name)
-            output.appendInteger(spec.arity)
-            output.appendSetHeader(spec.flags.count, client.state.version)
-            for flag in spec.flags { output.appendSimpleString(flag) }
-            output.appendInteger(spec.keys.first)
-            output.appendInteger(spec.keys.last)
-            output.appendInteger(spec.keys.step)
-            output.appendSetHeader(spec.categories.count, client.state.version)
-            for category in spec.categories { output.appendSimpleString("@\(category)") }
-            output.appendArrayHeader(0)
-            append(client, keysOf: spec, &output)
-            output.appendArrayHeader(0)
-        }
+    private static func describe(_ spec: RESPCommandSpec?) -> CommandReply {
+        guard let spec else { return .null }
+        let keys = spec.keys
+        return .array([
+            .text(spec.name), .count(spec.arity), .set(spec.flags.map(CommandReply.status)),
+            .count(keys.first), .count(keys.last), .count(keys.step),
+            .set(spec.categories.map { .status("@\($0)") }), .array([]),
+            .array(keys.first > 0 ? [keySpecification(of: spec)] : []), .array([]),
+        ])
     }
 
-    /// Appends a command's first key, last key and step as a key specification of Redis 7.
-    private static func append(
-        _ client: RedisCommandContext, keysOf spec: RESPCommandSpec, _ output: inout IOBuffer
-    ) {
-        guard spec.keys.first > 0 else { return output.appendArrayHeader(0) }
-        output.appendArrayHeader(1)
-        output.appendMapHeader(3, client.state.version)
-        output.appendBulk("flags")
-        output.appendSetHeader(1, client.state.version)
-        output.appendSimpleString(spec.isWrite ? "RW" : "RO")
-        output.appendBulk("begin_search")
-        output.appendMapHeader(2, client.state.version)
-        output.appendBulk("type")
-        output.appendBulk("index")
-        output.appendBulk("spec")
-        output.appendMapHeader(1, client.state.version)
-        output.appendBulk("index")
-        output.appendInteger(spec.keys.first)
-        output.appendBulk("find_keys")
-        output.appendMapHeader(2, client.state.version)
-        output.appendBulk("type")
-        output.appendBulk("range")
-        output.appendBulk("spec")
-        output.appendMapHeader(3, client.state.version)
+    /// Returns a command's first key, last key and step as a key specification of Redis 7.
+    private static func keySpecification(of spec: RESPCommandSpec) -> CommandReply {
         // A non-negative `lastkey` is relative to the first key.
         let last = spec.keys.last < 0 ? spec.keys.last : spec.keys.last - spec.keys.first
-        for (name, value) in [("lastkey", last), ("keystep", spec.keys.step), ("limit", 0)] {
-            output.appendBulk(name)
-            output.appendInteger(value)
-        }
+        let index = CommandReply.fields(["index": .count(spec.keys.first)])
+        let range = CommandReply.fields([
+            "lastkey": .count(last), "keystep": .count(spec.keys.step), "limit": .count(0),
+        ])
+        return .fields([
+            "flags": .set([.status(spec.isWrite ? "RW" : "RO")]),
+            "begin_search": .fields(["type": .text("index"), "spec": index]),
+            "find_keys": .fields(["type": .text("range"), "spec": range]),
+        ])
     }
 
-    private static func list(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ output: inout IOBuffer
-    ) {
+    private static func list(_ arguments: RESPArguments) throws(RESPArgumentError) -> CommandReply {
         var specs = RESPCommandSpec.table
         if arguments.count > 2 {
             guard arguments.count == 5,
                 String(argument: arguments[2]).uppercasedKeyword == "FILTERBY"
             else {
-                return client.reply(error: RESPArgumentError.syntax.text, &output)
+                throw .syntax
             }
             let value = String(argument: arguments[4]).lowercasedKeyword
             switch String(argument: arguments[3]).uppercasedKeyword {
@@ -126,48 +89,29 @@ enum CommandSubcommands {
                     RedisGlob.matches(Array(value.utf8)[...], Array($0.name.utf8)[...])
                 }
             default:
-                return client.reply(error: RESPArgumentError.syntax.text, &output)
+                throw .syntax
             }
         }
-        client.reply(&output) {
-            $0.appendArrayHeader(specs.count)
-            for spec in specs { $0.appendBulk(spec.name) }
-        }
+        return .texts(specs.map(\.name))
     }
 
     /// Implements `COMMAND GETKEYS command [argument …]`.
-    private static func keys(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ output: inout IOBuffer
-    ) {
+    private static func keys(_ arguments: RESPArguments) -> CommandReply {
         let argv = arguments.dropFirst(2)
         guard let name = argv.first, let spec = RESPCommandSpec.named(name),
             spec.accepts(arguments: argv.count)
         else {
-            return client.reply(error: "ERR Invalid command specified", &output)
+            return .error("ERR Invalid command specified")
         }
         let positions = spec.keys.all(in: argv.count) { Array(argv[argv.startIndex + $0]) }
         let keys = positions.map { argv[argv.startIndex + $0] }
         guard !keys.isEmpty else {
-            return client.reply(error: "ERR The command has no key arguments", &output)
+            return .error("ERR The command has no key arguments")
         }
-        client.reply(&output) {
-            $0.appendArrayHeader(keys.count)
-            for key in keys { $0.appendBulk(key) }
-        }
+        return .array(keys.map { .bytes(Array($0)) })
     }
 
-    private static func append(
-        _ client: RedisCommandContext, documentation specs: [RESPCommandSpec],
-        _ output: inout IOBuffer
-    ) {
-        output.appendMapHeader(specs.count, client.state.version)
-        for spec in specs {
-            output.appendBulk(spec.name)
-            output.appendMapHeader(2, client.state.version)
-            output.appendBulk("summary")
-            output.appendBulk(spec.definition.summary)
-            output.appendBulk("group")
-            output.appendBulk(spec.definition.group)
-        }
+    private static func documentation(of command: CommandDefinition) -> CommandReply {
+        .fields(["summary": .text(command.summary), "group": .text(command.group)])
     }
 }

@@ -3,7 +3,6 @@ import GrepvineEngine
 import GrepvineReplication
 import GrepvineServices
 import GrepvineStorage
-import GrepvineTransport
 
 /// The subcommands of CONFIG. They expose the settings that Redis tools read, under Redis's names.
 /// Only a few can be changed at run time.
@@ -47,9 +46,8 @@ enum ConfigSubcommands {
     }
 
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
         case ("GET", 3...):
@@ -59,19 +57,13 @@ enum ConfigSubcommands {
             let found = settings(client, node).filter { name, _ in
                 patterns.contains { RedisGlob.matches($0[...], Array(name.utf8)[...]) }
             }
-            client.reply(&output) {
-                $0.appendMapHeader(found.count, client.state.version)
-                for (name, value) in found {
-                    $0.appendBulk(name)
-                    $0.appendBulk(value)
-                }
-            }
-        case ("SET", 4...) where arguments.count % 2 == 0: set(client, arguments, node, &output)
+            return .map(found.flatMap { [.text($0.name), .text($0.value)] })
+        case ("SET", 4...) where arguments.count % 2 == 0: return set(client, arguments, node)
         case ("RESETSTAT", 2):
             client.commandStats.resetUsage(node)
-            client.reply(&output) { $0.appendOK() }
+            return .ok
         case ("HELP", 2):
-            client.replyWithHelp(
+            return .help(
                 "CONFIG",
                 [
                     (
@@ -84,20 +76,17 @@ enum ConfigSubcommands {
                         "SET <name> <value> [<name> <value> ...]",
                         "Set parameters. Supported: \(mutableSettings.joined(separator: ", "))."
                     ),
-                ], &output)
-        default: client.rejectSubcommand("CONFIG", subcommand, &output)
+                ])
+        default: return .unknownSubcommand(subcommand, of: "CONFIG")
         }
     }
 
     /// Implements CONFIG SET. If any parameter is rejected, none is changed.
     private static func set(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
-        _ output: inout IOBuffer
-    ) {
-        func reject(_ name: String, _ reason: String) {
-            client.reply(
-                error: "ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)",
-                &output)
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) -> CommandReply? {
+        func reject(_ name: String, _ reason: String) -> CommandReply {
+            .error("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
         }
         var updated = client.commandStats.settings
         var changesNode = false
@@ -106,9 +95,8 @@ enum ConfigSubcommands {
             let name = String(argument: arguments[index]).lowercasedKeyword
             let text = String(argument: arguments[index + 1])
             guard let known = settings(client, node).first(where: { $0.name == name }) else {
-                return client.reply(
-                    error: "ERR Unknown option or number of arguments for CONFIG SET - '\(name)'",
-                    &output)
+                return .error(
+                    "ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
             }
             if name == policySetting {
                 guard let named = policy(named: text.lowercasedKeyword) else {
@@ -146,7 +134,7 @@ enum ConfigSubcommands {
         }
         guard eviction != node.context.limits.eviction else {
             client.commandStats.configure(updated)
-            return client.reply(&output) { $0.appendOK() }
+            return .ok
         }
         // The council may refuse the policy, which would leave the command applied in part.
         guard !changesNode else {
@@ -162,6 +150,7 @@ enum ConfigSubcommands {
         let request = Request.topologyChange(.set(name: "eviction", value: eviction.rawValue))
         if let action = request.auditedAction { node.context.audit(action, by: client.caller) }
         client.submit(request, client.reserveReply(.ok, isBarrier: true), node: node)
+        return nil
     }
 
     private static func hasSpilledValues(_ node: Node) -> Bool {

@@ -32,17 +32,12 @@ enum ConnectionCommands {
                 Subcommands("setinfo setname tracking trackinginfo", .connection),
                 Subcommands("reply", .connection, traits: .noMulti),
                 Subcommands("kill list no-evict unblock", [.admin, .dangerous, .connection]),
-            ]
-        ) {
-            ClientSubcommands.run($0, $1, node: $2, output: &$3)
-        },
-        RESPCommandSpec(.select) {
-            select($0, $1, output: &$3)
-        },
+            ], replying(ClientSubcommands.run)),
+        RESPCommandSpec(.select, replying(select)),
         RESPCommandSpec(
             "reset", 1, "connection", "Resets the connection to its initial state.",
-            traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication]
-        ) { client, _, node, output in reset(client, node: node, output: &output) },
+            traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication], replying(reset)
+        ),
         RESPCommandSpec(
             "quit", -1, "connection", "Closes the connection.",
             traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication]
@@ -57,8 +52,7 @@ enum ConnectionCommands {
         RESPCommandSpec(
             "consistency", -1, "grepvine",
             "Returns or sets the connection's consistency level: ONE, LOCAL_QUORUM, QUORUM or ALL.",
-            traits: .fast, categories: .connection
-        ) { consistency($0, $1, $2, output: &$3) }
+            traits: .fast, categories: .connection, replying(consistency))
     ]
 
     private static func auth(
@@ -81,15 +75,15 @@ enum ConnectionCommands {
     }
 
     private static func reset(
-        _ client: RedisCommandContext, node: Node, output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) -> CommandReply {
         client.state = ClientState(library: client.state.library)
         node.pubSub.subscriptions.removeAll(of: client.id)
         node.stopTracking(client.id)
         client.commandStats.forget(client.id)
         client.logOut(node: node)
         client.setReplyMode(.on)
-        client.reply(&output) { $0.appendSimpleString("RESET") }
+        return .status("RESET")
     }
 
     private static func ping(
@@ -125,41 +119,34 @@ enum ConnectionCommands {
                     text: "NOAUTH HELLO must be called with the client already authenticated, or"
                         + " with the option AUTH <user> <password>")
             }
-            client.reply(&output) { options.apply(to: client, node, reply: &$0) }
+            client.reply(options.apply(to: client, node), &output)
         } catch {
             client.reply(error: error.text, &output)
         }
     }
 
     private static func select(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) throws(RESPArgumentError) -> CommandReply {
         guard let number = Int(String(decoding: arguments[1], as: UTF8.self)) else {
-            return client.reply(error: "ERR value is not an integer or out of range", &output)
+            throw .notInteger
         }
         guard (0..<DatabaseKeyPrefix.count).contains(number) else {
-            return client.reply(error: "ERR DB index is out of range", &output)
+            return .error("ERR DB index is out of range")
         }
         client.state.database = number
-        client.reply(&output) { $0.appendOK() }
+        return .ok
     }
 
     /// Implements `CONSISTENCY [[READ|WRITE] level]`. Without arguments it returns the current
     /// levels.
     private static func consistency(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
-        output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) -> CommandReply {
         if arguments.count == 1 {
             let read = client.state.readLevel ?? node.context.configuration.readConsistency
             let write = client.state.writeLevel ?? node.context.configuration.writeConsistency
-            return client.reply(&output) {
-                $0.appendMapHeader(2, client.state.version)
-                $0.appendBulk("read")
-                $0.appendBulk(read.rawValue)
-                $0.appendBulk("write")
-                $0.appendBulk(write.rawValue)
-            }
+            return .fields(["read": .text(read.rawValue), "write": .text(write.rawValue)])
         }
         let target =
             arguments.count == 3 ? String(argument: arguments[1]).uppercasedKeyword : "BOTH"
@@ -167,12 +154,12 @@ enum ConnectionCommands {
             let level = GrepvineConsistency(String(argument: arguments.last!)),
             ["READ", "WRITE", "BOTH"].contains(target)
         else {
-            return client.reply(
-                error: "ERR syntax error, expected CONSISTENCY [READ|WRITE]"
-                    + " ONE|LOCAL_QUORUM|QUORUM|ALL", &output)
+            return .error(
+                "ERR syntax error, expected CONSISTENCY [READ|WRITE]"
+                    + " ONE|LOCAL_QUORUM|QUORUM|ALL")
         }
         if target != "WRITE" { client.state.readLevel = level }
         if target != "READ" { client.state.writeLevel = level }
-        client.reply(&output) { $0.appendOK() }
+        return .ok
     }
 }

@@ -40,23 +40,14 @@ struct HelloOptions {
         }
     }
 
-    /// Changes the client's settings and writes the server's properties.
-    func apply(to client: RedisCommandContext, _ node: Node, reply: inout IOBuffer) {
+    /// Changes the client's settings and returns the server's properties.
+    func apply(to client: RedisCommandContext, _ node: Node) -> CommandReply {
         (client.state.version, client.state.name) = (version, name)
-        reply.appendMapHeader(7, version)
-        for (name, value) in [("server", "redis"), ("version", ServerVersion.redisVersion)] {
-            reply.appendBulk(name)
-            reply.appendBulk(value)
-        }
-        reply.appendBulk("proto")
-        reply.appendInteger(Int(version.rawValue))
-        reply.appendBulk("id")
-        reply.appendInteger(Int64(clamping: client.id))
-        reply.appendBulk("mode")
-        reply.appendBulk(node.context.configuration.respMode == .cluster ? "cluster" : "standalone")
-        reply.appendBulk("role")
-        reply.appendBulk("master")
-        reply.appendBulk("modules")
-        reply.appendArrayHeader(0)
+        let mode = node.context.configuration.respMode == .cluster ? "cluster" : "standalone"
+        return .fields([
+            "server": .text("redis"), "version": .text(ServerVersion.redisVersion),
+            "proto": .count(Int(version.rawValue)), "id": .integer(Int64(clamping: client.id)),
+            "mode": .text(mode), "role": .text("master"), "modules": .array([]),
+        ])
     }
 }

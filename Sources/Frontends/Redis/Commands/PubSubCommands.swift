@@ -47,10 +47,7 @@ enum PubSubCommands {
             subcommands: [
                 Subcommands("channels numpat shardchannels", .pubSub),
                 Subcommands("numsub shardnumsub", .pubSub, reach: .channels(from: 2)),
-            ]
-        ) {
-            pubsub($0, $1, node: $2, output: &$3)
-        },
+            ], replying(pubsub)),
     ]
 
     /// Implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
@@ -132,13 +129,12 @@ enum PubSubCommands {
 
     /// Implements the PUBSUB subcommands.
     private static func pubsub(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let isShard = subcommand.hasPrefix("SHARD")
         if let error = lengthError(in: arguments.dropFirst(2), isShard: isShard) {
-            return client.reply(error: error, &output)
+            return .error(error)
         }
         let names = arguments.dropFirst(2).map { Array($0) }
         let query: SubscribersQuery
@@ -149,12 +145,11 @@ enum PubSubCommands {
         case ("SHARDCHANNELS", 0...1):
             query = .matching(Subscriptions.shardPrefix + (names.first ?? [UInt8(ascii: "*")]))
         case ("SHARDNUMSUB", _): query = .channels(names.map { Subscriptions.shardPrefix + $0 })
-        default: return client.rejectSubcommand("PUBSUB", subcommand, &output)
+        default: return .unknownSubcommand(subcommand, of: "PUBSUB")
         }
         guard query.fitsInMessage else {
-            return client.reply(
-                error: "ERR channel names exceed the limit of \(Subscriptions.maxNameBytes) bytes",
-                &output)
+            return .error(
+                "ERR channel names exceed the limit of \(Subscriptions.maxNameBytes) bytes")
         }
         var format = ReplyFormat.commandReply
         if case .matching = query, !client.caller.permissions.isUnrestricted {
@@ -162,5 +157,6 @@ enum PubSubCommands {
         }
         let number = client.reserveReply(format)
         node.pubSub.pollSubscribers(query, number, node.context)
+        return nil
     }
 }

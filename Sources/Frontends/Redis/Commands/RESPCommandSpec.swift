@@ -103,3 +103,19 @@ struct RESPCommandSpec: Sendable {
         return flags
     }
 }
+
+/// Returns the handler of a command that computes its reply. `body` returns nil instead if it has
+/// reserved the reply for a response of the node.
+func replying(
+    _ body:
+        @escaping @Sendable (RedisCommandContext, RESPArguments, Node) throws(RESPArgumentError) ->
+        CommandReply?
+) -> RESPCommandSpec.Handler {
+    { client, arguments, node, output in
+        do throws(RESPArgumentError) {
+            if let reply = try body(client, arguments, node) { client.reply(reply, &output) }
+        } catch {
+            client.reply(error: error.text, &output)
+        }
+    }
+}

@@ -52,6 +52,11 @@ struct RedisCommandContext {
         connection.reply(&output, write)
     }
 
+    func reply(_ reply: CommandReply, _ output: inout IOBuffer) {
+        let (encoder, version) = (connection.encoder, connection.state.version)
+        connection.reply(&output) { encoder.append(reply, version, to: &$0) }
+    }
+
     func reply(error text: String, _ output: inout IOBuffer) {
         connection.reply(error: text, &output)
     }
@@ -111,24 +116,26 @@ struct RedisCommandContext {
 
     /// Closes the connection once the pending replies are sent.
     func close() { connection.isClosing = true }
+}
 
-    /// Replies to the HELP subcommand of `command` with pairs of syntax and description.
-    func replyWithHelp(_ command: String, _ lines: [(String, String)], _ output: inout IOBuffer) {
-        let lines = lines + [("HELP", "Print this help.")]
-        reply(&output) {
-            $0.appendArrayHeader(lines.count * 2 + 1)
-            $0.appendSimpleString("\(command) <subcommand> [<arg> ...]. Subcommands are:")
-            for (name, text) in lines {
-                $0.appendSimpleString(name)
-                $0.appendSimpleString("    \(text)")
-            }
-        }
+extension CommandReply {
+    static func texts(_ texts: [String]) -> CommandReply { .array(texts.map(text)) }
+
+    static func fields(_ fields: KeyValuePairs<String, CommandReply>) -> CommandReply {
+        .map(fields.flatMap { [.text($0.key), $0.value] })
     }
 
-    /// Replies with the error for an unknown subcommand or a wrong number of arguments.
-    func rejectSubcommand(_ command: String, _ subcommand: String, _ output: inout IOBuffer) {
-        reply(
-            error: "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
-                + " Try \(command) HELP.", &output)
+    /// Returns the reply to the HELP subcommand of `command`, from pairs of syntax and description.
+    static func help(_ command: String, _ entries: [(String, String)]) -> CommandReply {
+        let lines = (entries + [("HELP", "Print this help.")]).flatMap { [$0, "    \($1)"] }
+        let heading = "\(command) <subcommand> [<arg> ...]. Subcommands are:"
+        return .array(([heading] + lines).map(status))
+    }
+
+    /// Returns the error for an unknown subcommand or a wrong number of arguments.
+    static func unknownSubcommand(_ subcommand: String, of command: String) -> CommandReply {
+        .error(
+            "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
+                + " Try \(command) HELP.")
     }
 }

@@ -16,17 +16,14 @@ enum ScriptingCommands {
     private static let managementSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "script", -2, "scripting", "Manages this node's script cache: LOAD, EXISTS, FLUSH.",
-            subcommands: [Subcommands("exists flush kill load", .scripting)], exec: .scriptLoad
-        ) {
-            script($0, $1, node: $2, output: &$3)
-        },
+            subcommands: [Subcommands("exists flush kill load", .scripting)], exec: .scriptLoad,
+            replying(script)),
         RESPCommandSpec(
             "function", -2, "scripting",
             "Accepts LIST and FLUSH only. Functions are not supported; use EVAL.",
             subcommands: [
                 Subcommands("flush", [.write, .scripting]), Subcommands("list", .scripting),
-            ]
-        ) { function($0, $1, output: &$3) },
+            ], replying(function)),
     ]
 
     /// Implements `EVAL script numkeys [key …] [argument …]`. For EVALSHA, the first argument is
@@ -75,51 +72,41 @@ enum ScriptingCommands {
     }
 
     private static func function(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) -> CommandReply {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
-        client.reply(&output) {
-            switch subcommand {
-            case "LIST": $0.appendArrayHeader(0)
-            case "FLUSH": $0.appendOK()
-            default:
-                $0.appendError(
-                    "ERR FUNCTION \(subcommand) is not supported; use EVAL or SCRIPT LOAD")
-            }
+        switch subcommand {
+        case "LIST": return .array([])
+        case "FLUSH": return .ok
+        default:
+            return .error("ERR FUNCTION \(subcommand) is not supported; use EVAL or SCRIPT LOAD")
         }
     }
 
     private static func script(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) -> CommandReply {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
         case ("LOAD", 3):
             let text = Array(arguments[2])
             guard let engine = node.context.scriptEngine else {
-                return client.reply(error: ScriptError.noEngine, &output)
+                return .error(ScriptError.noEngine)
             }
             if let message = engine.compileError(in: text) {
-                return client.reply(error: message, &output)
+                return .error(message)
             }
-            let name = node.scripts.add(text)
-            client.reply(&output) { $0.appendBulk(name) }
+            return .text(node.scripts.add(text))
         case ("EXISTS", 3...):
             let known = arguments.dropFirst(2).map { node.scripts[String(argument: $0)] != nil }
-            client.reply(&output) { output in
-                output.appendArrayHeader(known.count)
-                for isKnown in known { output.appendInteger(isKnown ? 1 : 0) }
-            }
+            return .array(known.map(CommandReply.flag))
         case ("FLUSH", 2...3):
             node.scripts.removeAll()
-            client.reply(&output) { $0.appendOK() }
+            return .ok
         case ("KILL", 2):
-            client.reply(error: "NOTBUSY No scripts in execution right now.", &output)
+            return .error("NOTBUSY No scripts in execution right now.")
         default:
-            client.reply(
-                error: "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'",
-                &output)
+            return .error("ERR unknown subcommand or wrong number of arguments for '\(subcommand)'")
         }
     }
 }

@@ -10,32 +10,27 @@ enum TrackingSubcommands {
 
     /// Implements CLIENT TRACKING.
     static func setTracking(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
-        _ output: inout IOBuffer
-    ) {
-        do throws(RESPArgumentError) {
-            let request = try Request(arguments)
-            if let target = request.redirect { try checkRedirect(from: client, to: target) }
-            switch keyword(arguments[2]) {
-            case "ON":
-                let tracking = try request.applied(to: client)
-                client.state.tracking = tracking
-                node.startTracking(client.id, tracking.options)
-            case "OFF":
-                client.state.tracking = nil
-                node.stopTracking(client.id)
-            default: throw .syntax
-            }
-            client.reply(&output) { $0.appendOK() }
-        } catch {
-            client.reply(error: error.text, &output)
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+    ) throws(RESPArgumentError) -> CommandReply {
+        let request = try Request(arguments)
+        if let target = request.redirect { try checkRedirect(from: client, to: target) }
+        switch keyword(arguments[2]) {
+        case "ON":
+            let tracking = try request.applied(to: client)
+            client.state.tracking = tracking
+            node.startTracking(client.id, tracking.options)
+        case "OFF":
+            client.state.tracking = nil
+            node.stopTracking(client.id)
+        default: throw .syntax
         }
+        return .ok
     }
 
     /// Implements CLIENT CACHING.
     static func setCaching(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ output: inout IOBuffer
-    ) {
+        _ client: RedisCommandContext, _ arguments: RESPArguments
+    ) -> CommandReply {
         let error: String? =
             switch (client.state.tracking?.selection, keyword(arguments[2])) {
             case (nil, _):
@@ -48,26 +43,20 @@ enum TrackingSubcommands {
                 "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
             default: RESPArgumentError.syntax.text
             }
-        if let error { return client.reply(error: error, &output) }
+        if let error { return .error(error) }
         client.state.tracking?.isOverridden = true
-        client.reply(&output) { $0.appendOK() }
+        return .ok
     }
 
     /// Implements CLIENT TRACKINGINFO.
-    static func describe(_ client: RedisCommandContext, _ output: inout IOBuffer) {
+    static func describe(_ client: RedisCommandContext) -> CommandReply {
         let flags = client.state.tracking?.flags ?? ["off"]
         let prefixes = client.state.tracking?.options.prefixes ?? []
-        client.reply(&output) {
-            $0.appendMapHeader(3, client.state.version)
-            $0.appendBulk("flags")
-            $0.appendSetHeader(flags.count, client.state.version)
-            for flag in flags { $0.appendBulk(flag) }
-            $0.appendBulk("redirect")
-            $0.appendInteger(client.state.redirection)
-            $0.appendBulk("prefixes")
-            $0.appendArrayHeader(prefixes.count)
-            for prefix in prefixes { $0.appendBulk(prefix) }
-        }
+        return .fields([
+            "flags": .set(flags.map(CommandReply.text)),
+            "redirect": .integer(client.state.redirection),
+            "prefixes": .array(prefixes.map(CommandReply.bytes)),
+        ])
     }
 
     private static func checkRedirect(
