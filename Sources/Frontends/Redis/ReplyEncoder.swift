@@ -259,8 +259,13 @@ extension ReplyEncoder {
         case .length where value?.contentType.isCollection != true:
             output.appendInteger(value?.bytes.count ?? 0)
         case .type: output.appendSimpleString(value?.contentType.redisName ?? "none")
-        case .ttl(let milliseconds): append(remaining: value, milliseconds, &output)
-        case .expiryTime(let milliseconds): append(time: value, milliseconds, &output)
+        case .ttl(let milliseconds):
+            appendExpiry(of: value, to: &output) { expiry in
+                let ttl = max(0, (expiry - now.wall).wholeMilliseconds)
+                return milliseconds ? ttl : ttl.roundedToSeconds
+            }
+        case .expiryTime(let milliseconds):
+            appendExpiry(of: value, to: &output) { $0.milliseconds / (milliseconds ? 1 : 1000) }
         default: Self.appendString(value, version, to: &output)
         }
     }
@@ -308,18 +313,10 @@ extension ReplyEncoder {
         return true
     }
 
-    private func append(
-        remaining value: FetchedValue?, _ milliseconds: Bool, _ output: inout IOBuffer
+    private func appendExpiry(
+        of value: FetchedValue?, to output: inout IOBuffer, as number: (GrepvineTime) -> Int64
     ) {
         guard let value else { return output.appendInteger(-2) }
-        guard let expiry = value.keyExpiry else { return output.appendInteger(-1) }
-        let ttl = max(0, (expiry - now.wall).wholeMilliseconds)
-        output.appendInteger(milliseconds ? ttl : ttl.roundedToSeconds)
-    }
-
-    private func append(time value: FetchedValue?, _ milliseconds: Bool, _ output: inout IOBuffer) {
-        guard let value else { return output.appendInteger(-2) }
-        guard let expiry = value.keyExpiry else { return output.appendInteger(-1) }
-        output.appendInteger(milliseconds ? expiry.milliseconds : expiry.milliseconds / 1000)
+        output.appendInteger(value.keyExpiry.map(number) ?? -1)
     }
 }

@@ -25,7 +25,7 @@ enum DataCommands {
             return { read($0, .ttl(milliseconds: milliseconds), $1, node: $2, output: $3) }
         case .expiryTime(let milliseconds):
             return { read($0, .expiryTime(milliseconds: milliseconds), $1, node: $2, output: $3) }
-        case .set: return { StringCommands.set($0, $1, node: $2, output: &$3) }
+        case .set: return StringCommands.set(_:_:node:output:)
         case .setWithTTL(let milliseconds):
             let unit: ExpiryFormat = milliseconds ? .milliseconds : .seconds
             return { StringCommands.set($0, expiring: unit, $1, node: $2, output: &$3) }

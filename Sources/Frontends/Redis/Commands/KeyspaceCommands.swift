@@ -11,18 +11,10 @@ enum KeyspaceCommands {
         RESPCommandSpec(.touch) {
             DataCommands.read($0, .existingCount, $1, node: $2, output: $3)
         },
-        RESPCommandSpec(.dbsize) {
-            countKeys($0, $1, node: $2, output: $3)
-        },
-        RESPCommandSpec(.keys) {
-            listKeys($0, $1, node: $2, output: &$3)
-        },
-        RESPCommandSpec(.randomkey) {
-            randomKey($0, $1, node: $2, output: $3)
-        },
-        RESPCommandSpec(.scan) {
-            scan($0, $1, node: $2, output: &$3)
-        },
+        RESPCommandSpec(.dbsize, countKeys),
+        RESPCommandSpec(.keys, listKeys),
+        RESPCommandSpec(.randomkey, randomKey),
+        RESPCommandSpec(.scan, scan),
         RESPCommandSpec(.flushall) { flush($0, $1, node: $2, output: &$3) },
         RESPCommandSpec(.flushdb) {
             flush($0, onlyDatabase: true, $1, node: $2, output: &$3)
@@ -32,7 +24,7 @@ enum KeyspaceCommands {
     /// Implements DBSIZE.
     private static func countKeys(
         _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
-        output: borrowing IOBuffer
+        output: inout IOBuffer
     ) {
         let filter = client.keyFilter(for: arguments)
         // Nodes keep a count only of the whole of database 0.
@@ -62,7 +54,7 @@ enum KeyspaceCommands {
     /// Implements RANDOMKEY.
     private static func randomKey(
         _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
-        output: borrowing IOBuffer
+        output: inout IOBuffer
     ) {
         var keyScan = KeyScan(format: .randomKey, filter: client.keyFilter(for: arguments))
         if node.store.liveKeys > 1000 {

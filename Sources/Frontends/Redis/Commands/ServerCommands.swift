@@ -16,10 +16,7 @@ enum ServerCommands {
             replying(CommandSubcommands.run)),
         RESPCommandSpec(
             "info", -1, "server", "Returns information and statistics about this node.",
-            traits: .dangerous, categories: []
-        ) {
-            info($0, $1, $2, output: &$3)
-        },
+            traits: .dangerous, categories: [], info),
         RESPCommandSpec(
             "config", -2, "server",
             "Reads configuration parameters and sets the few that can change at run time.",
