@@ -28,7 +28,9 @@ package struct OutboundPeerSession {
 
     package mutating func receive(_ input: inout IOBuffer, node: Node) {
         guard state == .handshake else { return input.removeAll() }
-        guard case .frame(let header, let body, let length) = decodeFrame(in: input) else { return }
+        let outcome = decoder.decode(UnsafeRawBufferPointer(input.readable))
+        if case .invalid = outcome { state = .closing }
+        guard case .frame(let header, let body, let length) = outcome else { return }
         switch FrameKind(rawValue: header.kind) {
         case .welcome: handleWelcome(body, node: node)
         case .rejected:
@@ -39,12 +41,6 @@ package struct OutboundPeerSession {
         default: state = .closing
         }
         input.consume(length)
-    }
-
-    private mutating func decodeFrame(in input: borrowing IOBuffer) -> FrameDecodeResult {
-        let outcome = decoder.decode(UnsafeRawBufferPointer(input.readable))
-        if case .invalid = outcome { state = .closing }
-        return outcome
     }
 
     /// Completes the handshake if the remote node has the expected ID, and closes the connection

@@ -123,9 +123,7 @@ package struct RPCSession {
                 partialBytes = input.count
                 return
             case .invalid(let error):
-                node.context.record(invalidFrame: error.description, from: address)
-                state = .closing
-                return
+                return close(invalidFrame: error.description, node)
             case .frame(let header, let body, let length):
                 if canDefer, node.replica.store.hasColdValues, repliedItems == 0,
                     canWaitForColdValues(for: header),
@@ -193,10 +191,7 @@ package struct RPCSession {
     ) {
         guard !header.flags.contains(.compressed) else {
             guard state != .handshake else {
-                node.context.record(
-                    invalidFrame: "compressed frame before the handshake", from: address)
-                state = .closing
-                return
+                return close(invalidFrame: "compressed frame before the handshake", node)
             }
             return handleCompressedFrame(header, body, node: node, output: &output)
         }
@@ -217,11 +212,13 @@ package struct RPCSession {
                 return
             }
             node.handle(.frame(header, body: body, from: peer), at: node.now)
-        default:
-            node.context.record(
-                invalidFrame: "unexpected frame of kind \(header.kind)", from: address)
-            state = .closing
+        default: close(invalidFrame: "unexpected frame of kind \(header.kind)", node)
         }
+    }
+
+    private mutating func close(invalidFrame reason: String, _ node: Node) {
+        node.context.record(invalidFrame: reason, from: address)
+        state = .closing
     }
 
     /// Serves the items of a frame that a restricted client may send.
@@ -235,10 +232,7 @@ package struct RPCSession {
             case .allowed: break
             case .filtered([]): return
             case .filtered(let items): allowedItems = items
-            case .invalid:
-                node.context.record(invalidFrame: "invalid replica request", from: address)
-                state = .closing
-                return
+            case .invalid: return close(invalidFrame: "invalid replica request", node)
             }
         }
         var header = header
@@ -256,9 +250,7 @@ package struct RPCSession {
     ) {
         guard header.kind != FrameKind.missedWrite.rawValue else {
             guard !node.storeHint(fromClient: body) else { return }
-            node.context.record(invalidFrame: "cannot decode missed-write report", from: address)
-            state = .closing
-            return
+            return close(invalidFrame: "cannot decode missed-write report", node)
         }
         let before = node.context.metrics.requests
         defer { answered.add(direct: header, node.context.metrics.requests - before, at: readTime) }
@@ -271,9 +263,7 @@ package struct RPCSession {
         case .done: repliedItems = 0
         case .paused(let count): repliedItems = count
         case .waiting(let count): (repliedItems, directRead) = (count, .waiting)
-        case .invalid:
-            node.context.record(invalidFrame: "cannot decode replica request", from: address)
-            state = .closing
+        case .invalid: close(invalidFrame: "cannot decode replica request", node)
         }
         guard directRead == .granted else { return }
         directRead = nil
@@ -314,8 +304,7 @@ package struct RPCSession {
                 handleFrame(header, decompressed, node: node, output: &output)
             }
         } catch {
-            node.context.record(invalidFrame: error.description, from: address)
-            state = .closing
+            close(invalidFrame: error.description, node)
         }
     }
 
@@ -324,9 +313,7 @@ package struct RPCSession {
         output: inout IOBuffer
     ) {
         guard let hello = try? HandshakeHello(decoding: body) else {
-            node.context.record(invalidFrame: "cannot decode handshake", from: address)
-            state = .closing
-            return
+            return close(invalidFrame: "cannot decode handshake", node)
         }
         switch authorization.authenticate(hello, from: origin, node: node) {
         case .accepted: break
