@@ -136,13 +136,6 @@ final class HTTPExchange {
         try handler?.deliver(response, number, &call, node, &output)
     }
 
-    func deliver(
-        _ keys: KeyspaceQueryResult, _ number: UInt64, _ node: Node, _ output: inout IOBuffer
-    ) throws(HTTPProblem) {
-        updateKeepAlive()
-        try handler?.deliver(keys, number, &call, node, &output)
-    }
-
     /// Ends the request with a problem, which is the response unless another has begun.
     func fail(_ problem: HTTPProblem, _ node: Node, _ output: inout IOBuffer) {
         guard !isFinished else { return }

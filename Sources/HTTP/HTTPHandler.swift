@@ -55,12 +55,6 @@ protocol HTTPHandler {
         _ output: inout IOBuffer
     ) throws(HTTPProblem)
 
-    /// Takes the result of a keyspace query that was started with `HTTPCall.nextRequestID`.
-    mutating func deliver(
-        _ keys: KeyspaceQueryResult, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
-    ) throws(HTTPProblem)
-
     /// Continues after the output has drained or after `HTTPCall.yield`. It may also be called when
     /// the handler has nothing to do.
     mutating func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
@@ -106,11 +100,6 @@ extension HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) { throw HTTPProblem(unexpected: response) }
-
-    func deliver(
-        _ keys: KeyspaceQueryResult, _ number: UInt64, _ call: inout HTTPCall, _ node: Node,
-        _ output: inout IOBuffer
-    ) throws(HTTPProblem) {}
 
     func resume(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)

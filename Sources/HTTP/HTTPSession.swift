@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineEngine
-package import GrepvineReplication
+import GrepvineReplication
 import GrepvineServices
 package import GrepvineTransport
 
@@ -93,16 +93,6 @@ package struct HTTPSession {
         guard let exchange, number > exchange.previousNumber else { return }
         guard exchange.hasStarted else { return login.receive(response) }
         do { try exchange.deliver(response, number, node, &output) } catch {
-            exchange.fail(error, node, &output)
-        }
-        if exchange.isFinished { finish(exchange, node) }
-    }
-
-    package mutating func deliver(
-        _ keys: KeyspaceQueryResult, _ number: UInt64, node: Node, output: inout IOBuffer
-    ) {
-        guard let exchange, number > exchange.previousNumber else { return }
-        do { try exchange.deliver(keys, number, node, &output) } catch {
             exchange.fail(error, node, &output)
         }
         if exchange.isFinished { finish(exchange, node) }

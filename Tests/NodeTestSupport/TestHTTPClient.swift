@@ -86,9 +86,6 @@ final class TestHTTPClient {
                 if case .reply(let response, let id) = effect, id.session == 11 {
                     session.deliver(response, id.number, node: test.node, output: &output)
                     hasDelivered = true
-                } else if case .keys(let keys, let id) = effect, id.session == 11 {
-                    session.deliver(keys, id.number, node: test.node, output: &output)
-                    hasDelivered = true
                 } else if case .log(let event) = effect, event.name == "http-request" {
                     log = log.suffix(99) + [event]
                 } else {

@@ -205,10 +205,6 @@ final class ServerSession {
 
     func deliver(_ keys: KeyspaceQueryResult, _ number: UInt64, node: Node) {
         resp?.deliver(keys, number, node: node, output: &connection.output)
-        if http != nil {
-            http!.deliver(keys, number, node: node, output: &connection.output)
-            (isClosing, isPaused) = (isClosing || http!.isClosing, true)
-        }
     }
 
     func deliver(_ message: PublishedMessage, _ payloads: SharedPayloads) {
