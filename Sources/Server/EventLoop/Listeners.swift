@@ -32,16 +32,16 @@ struct Listeners {
     private static func bindClusterPort(
         _ host: String, _ port: UInt16
     ) throws(SocketError) -> (Listener, DatagramSocket) {
-        for _ in 0..<15 {
+        var retries = 15
+        while true {
             let rpc = try Listener(GrepvineAddress(host: host, port: port))
             let address = GrepvineAddress(host: host, port: rpc.local.port)
             do throws(SocketError) {
                 return (rpc, try DatagramSocket(address))
             } catch {
-                guard port == 0, error.isAddressInUse else { throw error }
+                guard port == 0, error.isAddressInUse, retries > 0 else { throw error }
+                retries -= 1
             }
         }
-        let rpc = try Listener(GrepvineAddress(host: host, port: port))
-        return (rpc, try DatagramSocket(GrepvineAddress(host: host, port: rpc.local.port)))
     }
 }

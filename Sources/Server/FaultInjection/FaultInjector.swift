@@ -24,11 +24,6 @@ package struct FaultInjector: Sendable {
         /// The delivery time, or nil to deliver immediately.
         package var due: Instant?
 
-        package init(copies: Int, due: Instant? = nil) {
-            self.copies = copies
-            self.due = due
-        }
-
         package static let pass = Verdict(copies: 1)
         package static let dropped = Verdict(copies: 0)
     }
@@ -38,11 +33,6 @@ package struct FaultInjector: Sendable {
     package struct Flow: Hashable, Comparable, Sendable {
         package var peer: NodeID?
         package var direction: Direction
-
-        package init(peer: NodeID?, direction: Direction) {
-            self.peer = peer
-            self.direction = direction
-        }
 
         package static func < (left: Flow, right: Flow) -> Bool {
             switch (left.peer, right.peer) {

@@ -145,13 +145,10 @@ package struct CertificateDirectory: Sendable {
             path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, file.isSecret ? 0o600 : 0o644)
         guard descriptor >= 0 else { throw failure(path) }
         defer { close(descriptor) }
-        var rest = Array(file.text.utf8)[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            guard count > 0 else { throw failure(path) }
-            rest = rest.dropFirst(count)
+        guard DurableFile.write(Array(file.text.utf8), to: descriptor), fsync(descriptor) == 0
+        else {
+            throw failure(path)
         }
-        guard fsync(descriptor) == 0 else { throw failure(path) }
     }
 
     private func read(_ name: String) throws(CertificateError) -> String {

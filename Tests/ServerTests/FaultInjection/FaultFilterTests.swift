@@ -1,7 +1,8 @@
 import GrepvineDistCore
-import GrepvineServer
 import GrepvineTransport
 import Testing
+
+@testable import GrepvineServer
 
 @Suite("Fault filter and delay queue")
 struct FaultFilterTests {

@@ -1,7 +1,8 @@
 import GrepvineDistCore
-import GrepvineServer
 import GrepvineTransport
 import Testing
+
+@testable import GrepvineServer
 
 @Suite("Fault injection")
 struct FaultInjectorTests {
