@@ -469,7 +469,7 @@ extension Node {
         _ request: AccessRequest, by caller: Caller, _ id: RequestID,
         knownCommands: (String) -> Bool
     ) {
-        guard topology != nil else { return context.reply(.failure(notReadyFailure), to: id) }
+        guard requireTopology(id) else { return }
         do throws(GrepvineFailure) {
             let change = try access.begin(
                 request, by: caller, id, isCommand: { knownCommands($0) || Role.mentions($0) },

@@ -719,9 +719,7 @@ extension Node {
 extension Node {
     /// Requests a change of the topology. The reply is the topology that starts it, or a failure.
     package func submit(_ change: TopologyChange, _ request: RequestID) {
-        guard context.topology != nil else {
-            return context.reply(.failure(notReadyFailure), to: request)
-        }
+        guard requireTopology(request) else { return }
         rebalancer.submit(.topology(change, request), context)
         stepRebalance()
         dispatchEvents()
