@@ -104,7 +104,8 @@ struct LifeguardTests {
                 effects = []
                 node.send(
                     node.pingMessage(1, suspect), to: TestNetwork.address(2), about: suspect,
-                    limit: 1400, into: &effects)
+                    limit: 1400)
+                node.flush(into: &effects)
                 guard case .send(let bytes, _)? = effects.first,
                     case .body(let body) = GossipDatagramFraming(cluster: "test").unwrap(bytes[...])
                 else { return }

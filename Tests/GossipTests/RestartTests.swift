@@ -39,7 +39,8 @@ struct RestartTests {
         let source = GrepvineAddress(host: "10.9.9.9", port: 7000)
         network.with(0) { node, now, _ in
             var effects: [GossipEffect] = []
-            node.challenge(source, now: now, into: &effects)
+            node.challenge(source, now: now)
+            node.flush(into: &effects)
             var (index, challenges) = (0, 0)
             while index < min(effects.count, 100) {
                 defer { index += 1 }

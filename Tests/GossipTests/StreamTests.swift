@@ -16,7 +16,8 @@ struct StreamTests {
         network.connectStreams()
         network.run(for: .milliseconds(100))
         network.with(0) { node, _, effects in
-            node.startSync(with: TestNetwork.id(1), into: &effects)
+            node.startSync(with: TestNetwork.id(1))
+            node.flush(into: &effects)
         }
         network.run(for: .milliseconds(100))
         let (one, other) = (network.nodes[0]!, network.nodes[1]!)
@@ -36,7 +37,8 @@ struct StreamTests {
         network.run(for: .seconds(20))
         let before = network.nodes[1]?.statistics.sent.counts[0]
         network.with(0) { node, _, effects in
-            node.startSync(with: TestNetwork.id(1), into: &effects)
+            node.startSync(with: TestNetwork.id(1))
+            node.flush(into: &effects)
         }
         #expect(network.nodes[1]?.statistics.sent.counts[0] == before)
     }

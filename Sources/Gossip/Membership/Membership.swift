@@ -17,6 +17,8 @@ package struct Membership: Sendable {
     /// When `wake` must next be called; `distantFuture` before `start`.
     package internal(set) var nextWake = Instant.distantFuture
 
+    /// The effects of the current call, which `flush` hands to the caller at its end.
+    private var pending: [GossipEffect] = []
     let envelope: GossipDatagramFraming
     var random: SeededGenerator
     var table = MemberTable()
@@ -101,6 +103,7 @@ package struct Membership: Sendable {
 
     /// Contacts the seeds and starts probing.
     package mutating func start(now: Instant, into effects: inout [GossipEffect]) {
+        defer { flush(into: &effects) }
         precondition(!hasStarted, "membership was already started")
         hasStarted = true
         startTime = now
@@ -109,20 +112,21 @@ package struct Membership: Sendable {
         nextGossip = now
         updateSelf { $0.since = now }
         dissemination.enqueue(id, .metadata)
-        contactSeeds(now: now, into: &effects)
+        contactSeeds(now: now)
         schedule(now: now)
     }
 
     package mutating func wake(now: Instant, into effects: inout [GossipEffect]) {
+        defer { flush(into: &effects) }
         guard hasStarted, now >= nextWake else { return }
         compensateForPause(now: now)
         if !hasLeft {
-            handleProbeTimeouts(now: now, into: &effects)
-            contactSeeds(now: now, into: &effects)
-            probeNext(now: now, into: &effects)
+            handleProbeTimeouts(now: now)
+            contactSeeds(now: now)
+            probeNext(now: now)
         }
-        if nextMemberDeadline <= now { handleMemberDeadlines(now: now, into: &effects) }
-        gossip(now: now, into: &effects)
+        if nextMemberDeadline <= now { handleMemberDeadlines(now: now) }
+        gossip(now: now)
         schedule(now: now)
     }
 
@@ -150,6 +154,7 @@ package struct Membership: Sendable {
     /// directly, because the process may exit now, and so may the members that would relay that.
     /// Gossip continues until `isDrained`.
     package mutating func leave(now: Instant, into effects: inout [GossipEffect]) {
+        defer { flush(into: &effects) }
         guard !hasLeft else { return }
         updateSelf {
             $0.state.liveness = .left
@@ -157,9 +162,7 @@ package struct Membership: Sendable {
         }
         for peer in table.peers where peer.id != id && peer.liveness.isLive {
             disseminate(id, .state)
-            send(
-                .gossip, to: peer.address, about: peer.id, limit: configuration.maxPacketSize,
-                into: &effects)
+            send(.gossip, to: peer)
         }
         schedule(now: now)
     }
@@ -170,8 +173,9 @@ package struct Membership: Sendable {
     package mutating func reportUnreachable(
         _ suspect: NodeID, now: Instant, into effects: inout [GossipEffect]
     ) {
+        defer { flush(into: &effects) }
         guard hasStarted, !hasLeft else { return }
-        probeImmediately(suspect, now: now, into: &effects)
+        probeImmediately(suspect, now: now)
         schedule(now: now)
     }
 
@@ -231,6 +235,11 @@ package struct Membership: Sendable {
             GossipBroadcast(
                 origin: identity, kind: kind, sequence: broadcastCount, payload: payload))
         schedule(now: now)
+    }
+
+    mutating func flush(into effects: inout [GossipEffect]) {
+        effects += pending
+        pending = []
     }
 
     mutating func insert(_ peer: MemberRecord) {
@@ -374,7 +383,7 @@ package struct Membership: Sendable {
     /// Handles the member deadlines that have passed: declares timed-out suspects dead, probes dead
     /// members, and removes dead or departed members whose retention time is over, unless they are
     /// in the topology.
-    private mutating func handleMemberDeadlines(now: Instant, into effects: inout [GossipEffect]) {
+    private mutating func handleMemberDeadlines(now: Instant) {
         for id in table.nonAlive {
             guard let index = table.index(of: id), deadline(at: index) <= now else { continue }
             let liveness = table.peers[index].liveness
@@ -382,9 +391,9 @@ package struct Membership: Sendable {
                 remove(id)
             } else if !hasLeft {
                 if liveness == .suspect {
-                    declareDead(at: index, now: now, into: &effects)
+                    declareDead(at: index, now: now)
                 } else if liveness == .dead {
-                    probeDead(at: index, now: now, into: &effects)
+                    probeDead(at: index, now: now)
                 }
             }
         }
@@ -457,7 +466,7 @@ package struct Membership: Sendable {
 
     /// Starts the periodic probe if it is due: one member per probe interval, scaled by the local
     /// health multiplier.
-    private mutating func probeNext(now: Instant, into effects: inout [GossipEffect]) {
+    private mutating func probeNext(now: Instant) {
         guard probing.next <= now else { return }
         let interval = health.scaled(configuration.probeInterval)
         probing.next = now + interval
@@ -466,96 +475,79 @@ package struct Membership: Sendable {
         else { return }
         startProbe(
             target, now: now, indirectAfter: health.scaled(configuration.probeTimeout),
-            deadlineAfter: interval, into: &effects)
+            deadlineAfter: interval)
     }
 
     /// Probes a member directly and indirectly at the same time, because there is already evidence
     /// that it has failed.
-    private mutating func probeImmediately(
-        _ target: NodeID, now: Instant, into effects: inout [GossipEffect]
-    ) {
+    private mutating func probeImmediately(_ target: NodeID, now: Instant) {
         guard target != id, let peer = table[target], peer.liveness.isLive,
             !probing.isInFlight(for: target)
         else { return }
         startProbe(
             target, now: now, indirectAfter: .zero,
-            deadlineAfter: health.scaled(configuration.probeTimeout), into: &effects)
-        sendIndirectProbes(now: now, into: &effects)
+            deadlineAfter: health.scaled(configuration.probeTimeout))
+        sendIndirectProbes(now: now)
     }
 
     /// Probes a newly suspected member, with a probability chosen so that only a few nodes do so
     /// (all of them in a small cluster). A real crash is then confirmed quickly, while a false
     /// suspicion stays unconfirmed.
-    private mutating func probeToConfirm(
-        _ suspect: NodeID, now: Instant, into effects: inout [GossipEffect]
-    ) {
+    private mutating func probeToConfirm(_ suspect: NodeID, now: Instant) {
         guard configuration.lifeguard.contains(.suspicion), let peer = table[suspect],
             peer.suspicion?.accusers.contains(id) == false,
             Int.random(in: 0..<max(1, table.aliveCount), using: &random) < GossipLimit.maxAccusers
         else { return }
-        probeImmediately(suspect, now: now, into: &effects)
+        probeImmediately(suspect, now: now)
     }
 
     private mutating func startProbe(
-        _ target: NodeID, now: Instant, indirectAfter: Duration, deadlineAfter: Duration,
-        into effects: inout [GossipEffect]
+        _ target: NodeID, now: Instant, indirectAfter: Duration, deadlineAfter: Duration
     ) {
         let probe = Probe(
             target: target, nonce: random.next(), sent: now, indirectAt: now + indirectAfter,
             deadline: now + deadlineAfter)
         guard let peer = table[target], probing.begin(probe) else { return }
-        ping(peer, nonce: probe.nonce, into: &effects)
+        send(pingMessage(probe.nonce, target), to: peer)
     }
 
     func pingMessage(_ nonce: UInt64, _ target: NodeID) -> GossipMessage {
         .ping(nonce: nonce, target: target, digest: table.digest)
     }
 
-    private mutating func ping(
-        _ peer: MemberRecord, nonce: UInt64, into effects: inout [GossipEffect]
-    ) {
-        send(
-            pingMessage(nonce, peer.id), to: peer.address, about: peer.id,
-            limit: configuration.maxPacketSize, into: &effects)
-    }
-
     /// For each probe whose direct ping has timed out, sends ping requests to a few members and a
     /// fallback probe over the target's TCP stream. A healthy ack on either path completes the
     /// probe.
-    private mutating func sendIndirectProbes(now: Instant, into effects: inout [GossipEffect]) {
+    private mutating func sendIndirectProbes(now: Instant) {
         for probe in probing.takeDueForIndirect(by: now) {
             let intermediaries = randomPeers(GossipConfiguration.indirectProbes) {
                 $0.liveness == .alive && $0.id != probe.target
             }
             for intermediary in intermediaries {
                 send(
-                    .pingRequest(nonce: probe.nonce, target: probe.target),
-                    to: intermediary.address,
-                    about: intermediary.id, limit: configuration.maxPacketSize,
-                    atLeast: GossipLimit.minPingRequestSize, into: &effects)
+                    .pingRequest(nonce: probe.nonce, target: probe.target), to: intermediary,
+                    atLeast: GossipLimit.minPingRequestSize)
             }
             probing.recordIndirectProbes(probe.nonce, by: intermediaries.count)
             if links.contains(probe.target) {
-                stream(.probe(nonce: probe.nonce), to: probe.target, into: &effects)
+                stream(.probe(nonce: probe.nonce), to: probe.target)
             }
         }
     }
 
     /// Handles probe timeouts: starts indirect probes, sends nacks that are due, and suspects the
     /// targets of probes that reached their deadline.
-    private mutating func handleProbeTimeouts(now: Instant, into effects: inout [GossipEffect]) {
-        sendIndirectProbes(now: now, into: &effects)
+    private mutating func handleProbeTimeouts(now: Instant) {
+        sendIndirectProbes(now: now)
         for relay in probing.takeDueForNack(by: now) {
-            sendBody(
-                bareBody(.nack(nonce: relay.originNonce)), .nack(nonce: 0), to: relay.origin,
-                limit: relay.limit, into: &effects)
+            sendBare(.nack(nonce: relay.originNonce), to: relay.origin, limit: relay.limit)
         }
         let failed = probing.inFlight.filter { $0.deadline + grace(for: $0.target) <= now }
         for probe in failed { _ = probing.complete(probe.nonce) }
         for probe in failed {
             statistics.failedProbes += 1
             adjustLocalHealth(probe.healthPenalty)
-            markSuspect(probe.target, now: now, into: &effects)
+            markSuspect(probe.target, now: now)
         }
     }
 
@@ -571,47 +563,40 @@ package struct Membership: Sendable {
         adjustLocalHealth(-1)
     }
 
-    private mutating func markSuspect(
-        _ target: NodeID, now: Instant, into effects: inout [GossipEffect]
-    ) {
+    private mutating func markSuspect(_ target: NodeID, now: Instant) {
         guard let index = table.index(of: target), table.peers[index].liveness.isLive
         else { return }
         var update = table.peers[index].makeUpdate(withMetadata: false)
         update.state.liveness = .suspect
         update.accusers = [id]
-        merge(update, at: index, now: now, into: &effects)
-        repeatSuspicions(into: &effects)
+        merge(update, at: index, now: now)
+        repeatSuspicions()
     }
 
     /// Gossips all suspicions again if there are several, starting with an alive member. The failed
     /// members may have received every transmission, which would leave a suspicion unconfirmed
     /// until its maximum timeout.
-    private mutating func repeatSuspicions(into effects: inout [GossipEffect]) {
+    private mutating func repeatSuspicions() {
         let suspects = table.nonAlive.filter { table.liveness(of: $0) == .suspect }
         guard suspects.count > 1, let peer = randomPeers(1, where: { $0.liveness == .alive }).first
         else { return }
         for suspect in suspects { dissemination.enqueue(suspect, .state) }
-        send(
-            .gossip, to: peer.address, about: peer.id, limit: configuration.maxPacketSize,
-            into: &effects)
+        send(.gossip, to: peer)
     }
 
     /// The number of alive members other than this node, each of which could still confirm a
     /// suspicion.
     private var otherAliveCount: Int { table.aliveCount - (localMember.liveness == .alive ? 1 : 0) }
 
-    private mutating func declareDead(
-        at index: Int, now: Instant, into effects: inout [GossipEffect]
-    ) {
+    private mutating func declareDead(at index: Int, now: Instant) {
         var update = table.peers[index].makeUpdate(withMetadata: false)
         update.state.liveness = .dead
-        merge(update, at: index, now: now, into: &effects)
+        merge(update, at: index, now: now)
     }
 
     /// Probes a dead member. The ping carries the dead state, so a member that is running can
     /// refute it (rule S3).
-    private mutating func probeDead(at index: Int, now: Instant, into effects: inout [GossipEffect])
-    {
+    private mutating func probeDead(at index: Int, now: Instant) {
         var retry = table.peers[index].retry
         // An open TCP connection shows that the dead member's host is up, so keep probing often:
         // the member may only be paused or unreachable from this node.
@@ -620,50 +605,42 @@ package struct Membership: Sendable {
             ? configuration.minDeadProbeDelay : configuration.maxDeadProbeDelay
         retry.advance(from: now, upTo: maxDelay, &random)
         table.update(index) { $0.retry = retry }
-        contactDeadMember(table.peers[index], into: &effects)
+        contactDeadMember(table.peers[index])
     }
 
     /// Pings a dead member. A member known only from the stored topology (boot epoch 0) has nothing
     /// to refute. It is instead sent a request for its member table, starting at its own id, which
     /// introduces the two nodes to each other.
-    private mutating func contactDeadMember(
-        _ peer: MemberRecord, into effects: inout [GossipEffect]
-    ) {
+    private mutating func contactDeadMember(_ peer: MemberRecord) {
         guard peer.state.bootEpoch == 0 else {
-            return ping(peer, nonce: random.next(), into: &effects)
+            return send(pingMessage(random.next(), peer.id), to: peer)
         }
-        pull(
-            after: peer.id.predecessor, seed: nil, isIntroduction: true, from: peer.address,
-            into: &effects)
+        pull(after: peer.id.predecessor, seed: nil, isIntroduction: true, from: peer.address)
     }
 
     mutating func handlePing(
-        _ nonce: UInt64, _ target: NodeID, _ digest: UInt64, _ origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
+        _ nonce: UInt64, _ target: NodeID, _ digest: UInt64, _ origin: PacketOrigin, now: Instant
     ) {
         guard target == id else { return }
-        let first = effects.count
+        let first = pending.count
         send(
             .ack(nonce: nonce, digest: table.digest, healthy: isHealthy), to: origin.address,
-            about: origin.id, limit: limit(for: origin), into: &effects)
-        assertNoAmplification(effects[first...], of: origin)
-        if isVerified(origin) { compare(digest, with: origin, now: now, into: &effects) }
+            about: origin.id, limit: limit(for: origin))
+        assertNoAmplification(pending[first...], of: origin)
+        if isVerified(origin) { compare(digest, with: origin, now: now) }
     }
 
     /// Forwards an ack to the member that requested the indirect probe, if there is one.
-    mutating func relayAck(
-        _ nonce: UInt64, isHealthy: Bool, into effects: inout [GossipEffect]
-    ) {
+    mutating func relayAck(_ nonce: UInt64, isHealthy: Bool) {
         guard let relay = probing.takeRelay(nonce) else { return }
         let reply = GossipMessage.relayedAck(nonce: relay.originNonce, healthy: isHealthy)
-        sendBody(bareBody(reply), reply, to: relay.origin, limit: relay.limit, into: &effects)
+        sendBare(reply, to: relay.origin, limit: relay.limit)
     }
 
     mutating func handleAck(
-        _ nonce: UInt64, _ digest: UInt64, _ healthy: Bool, _ origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
+        _ nonce: UInt64, _ digest: UInt64, _ healthy: Bool, _ origin: PacketOrigin, now: Instant
     ) {
-        relayAck(nonce, isHealthy: healthy, into: &effects)
+        relayAck(nonce, isHealthy: healthy)
         guard let probe = probing.probe(nonce), probe.target == origin.id,
             let index = table.index(of: origin.id)
         else { return }
@@ -673,15 +650,14 @@ package struct Membership: Sendable {
             $0.recordRoundTrip(now - probe.sent)
         }
         completeProbe(nonce, isHealthy: healthy)
-        compare(digest, with: origin, now: now, into: &effects)
+        compare(digest, with: origin, now: now)
     }
 
     /// Pings `target` on behalf of a live member; unknown requesters and targets are ignored. To
     /// prevent amplification attacks, a request from an unverified address may cause at most its
     /// own size in traffic: half for the ping, and a quarter each for a nack and a late ack.
     private mutating func handlePingRequest(
-        _ nonce: UInt64, _ target: NodeID, _ origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
+        _ nonce: UInt64, _ target: NodeID, _ origin: PacketOrigin, now: Instant
     ) {
         guard table.liveness(of: origin.id)?.isLive == true, target != id,
             let peer = table[target]
@@ -694,8 +670,7 @@ package struct Membership: Sendable {
         probing.relay(relay)
         send(
             pingMessage(relay.nonce, target), to: peer.address, about: target,
-            limit: isVerified(origin) ? configuration.maxPacketSize : origin.size / 2,
-            into: &effects)
+            limit: isVerified(origin) ? configuration.maxPacketSize : origin.size / 2)
     }
 
     /// Applies a membership update from a peer, disseminates any change and reports it to the
@@ -706,19 +681,18 @@ package struct Membership: Sendable {
     /// connected. Otherwise, when a network partition heals, each side would declare the other
     /// side's live members dead. A crashed process has no connection, so it is detected as quickly.
     private mutating func apply(
-        _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant,
-        into effects: inout [GossipEffect]
+        _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant
     ) {
         guard update.id != id else {
-            applyUpdateAboutSelf(update, from: origin, now: now, into: &effects)
+            applyUpdateAboutSelf(update, from: origin, now: now)
             return
         }
         guard update.state.bootEpoch <= maxBootEpoch else {
-            rejectImplausible(update, from: origin, into: &effects)
+            rejectImplausible(update, from: origin)
             return
         }
         guard let index = table.index(of: update.id) else {
-            addMember(update, from: origin, isFromSync: isFromSync, now: now, into: &effects)
+            addMember(update, from: origin, isFromSync: isFromSync, now: now)
             return
         }
         let known = table.peers[index].state
@@ -726,7 +700,7 @@ package struct Membership: Sendable {
         // If another member follows the new process, all must, so that they agree.
         if origin.id == update.id, isDuplicate(boot, at: update.address) { return }
         guard !update.state.isImplausible(after: known) else {
-            rejectImplausible(update, from: origin, into: &effects)
+            rejectImplausible(update, from: origin)
             return
         }
         var update = update
@@ -738,14 +712,12 @@ package struct Membership: Sendable {
             update.state.liveness = .suspect
             update.accusers = [origin.id]
         }
-        merge(update, at: index, now: now, into: &effects)
+        merge(update, at: index, now: now)
     }
 
     /// Merges an update into a known member. The results of this node's own failure detector are
     /// also applied this way.
-    mutating func merge(
-        _ update: MembershipUpdate, at index: Int, now: Instant, into effects: inout [GossipEffect]
-    ) {
+    mutating func merge(_ update: MembershipUpdate, at index: Int, now: Instant) {
         invariant(update.id != id, rule: "S1", "a node merges a peer's update about itself")
         let (old, known) = (table.peers[index].liveness, table.peers[index].state)
         var merge = MemberChange()
@@ -759,25 +731,24 @@ package struct Membership: Sendable {
         handleLivenessChange(index, changedFrom: old, now: now)
         if merge.metadataChanged { disseminate(update.id, .metadata) }
         if merge.stateChanged || isConfirmed { disseminate(update.id, .state) }
-        emitEvents(merge, index, into: &effects)
+        emitEvents(merge, index)
         if merge.event == .suspected {
             statistics.suspicions += 1
-            probeToConfirm(update.id, now: now, into: &effects)
+            probeToConfirm(update.id, now: now)
         }
     }
 
     /// Adds an unknown member to the table, even if the update says that it is suspect or dead
     /// (rule S2).
     private mutating func addMember(
-        _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant,
-        into effects: inout [GossipEffect]
+        _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant
     ) {
         guard update.state.incarnation <= GossipLimit.maxIncarnationJump else {
-            rejectImplausible(update, from: origin, into: &effects)
+            rejectImplausible(update, from: origin)
             return
         }
         guard table.peers.count < configuration.maxMembers || evictDeadMember() else {
-            effects.append(.rejected(.tableFull(update.id, from: origin.address)))
+            pending.append(.rejected(.tableFull(update.id, from: origin.address)))
             return
         }
         let retry = RetrySchedule(first: now, delay: configuration.minDeadProbeDelay)
@@ -794,7 +765,7 @@ package struct Membership: Sendable {
         }
         disseminate(update.id, update.versionedMetadata == nil ? .state : .metadata)
         probing.add(update.id, &random)
-        effects.append(.changed(MemberEvent(kind: .joined, member: view(table.peers[index]))))
+        pending.append(.changed(MemberEvent(kind: .joined, member: view(table.peers[index]))))
     }
 
     /// Starts, confirms or clears the member's suspicion to match its state. Returns true if an
@@ -835,14 +806,13 @@ package struct Membership: Sendable {
         if peer.liveness.isLive && !old.isLive { probing.add(peer.id, &random) }
     }
 
-    private func emitEvents(_ merge: MemberChange, _ index: Int, into effects: inout [GossipEffect])
-    {
+    private mutating func emitEvents(_ merge: MemberChange, _ index: Int) {
         let member = view(table.peers[index])
         if let kind = merge.event {
-            effects.append(.changed(MemberEvent(kind: kind, member: member)))
+            pending.append(.changed(MemberEvent(kind: kind, member: member)))
         }
         if merge.metadataChanged && !merge.isNewProcess {
-            effects.append(.changed(MemberEvent(kind: .metadataChanged, member: member)))
+            pending.append(.changed(MemberEvent(kind: .metadataChanged, member: member)))
         }
     }
 
@@ -853,11 +823,9 @@ package struct Membership: Sendable {
         pulls.syncDelay = configuration.probeInterval
     }
 
-    private mutating func rejectImplausible(
-        _ update: MembershipUpdate, from origin: PacketOrigin, into effects: inout [GossipEffect]
-    ) {
+    private mutating func rejectImplausible(_ update: MembershipUpdate, from origin: PacketOrigin) {
         statistics.implausible += 1
-        effects.append(
+        pending.append(
             .rejected(
                 .implausible(
                     update.id, incarnation: update.state.incarnation, from: origin.address)))
@@ -866,15 +834,14 @@ package struct Membership: Sendable {
     /// Handles an update about this node. A suspect, dead or left state at or above the node's
     /// current incarnation is refuted with a higher incarnation.
     private mutating func applyUpdateAboutSelf(
-        _ update: MembershipUpdate, from origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
+        _ update: MembershipUpdate, from origin: PacketOrigin, now: Instant
     ) {
         guard !hasLeft else { return }
         let mine = localMember.state
         if update.address != localMember.address, update.state.liveness.isLive,
             update.state.bootEpoch > mine.bootEpoch || isNewcomer(now: now)
         {
-            challenge(update.address, now: now, into: &effects)
+            challenge(update.address, now: now)
         }
         guard update.state.bootEpoch >= mine.bootEpoch else {
             // The update describes an earlier boot of this node, so gossip the current state and
@@ -887,17 +854,17 @@ package struct Membership: Sendable {
             if update.state.bootEpoch <= maxBootEpoch {
                 listedBootEpoch = max(listedBootEpoch, update.state.bootEpoch)
             }
-            return supersedeDuplicate(into: &effects)
+            return supersedeDuplicate()
         }
         guard update.state.bootEpoch <= maxBootEpoch,
             !update.state.isImplausible(after: mine)
         else {
-            rejectImplausible(update, from: origin, into: &effects)
+            rejectImplausible(update, from: origin)
             return
         }
         guard update.state.bootEpoch == mine.bootEpoch else {
             // The higher boot epoch belongs to an earlier process at this address, or a dead one.
-            return effects.append(.bootEpochBehind(known: update.state.bootEpoch))
+            return pending.append(.bootEpochBehind(known: update.state.bootEpoch))
         }
         if update.state > mine {
             if update.state.liveness != .alive { adjustLocalHealth(1) }
@@ -911,17 +878,17 @@ package struct Membership: Sendable {
             updateSelf { $0.versionedMetadata.version = received.version + 1 }
             disseminate(id, .metadata)
         }
-        requestNewBootEpochIfNeeded(into: &effects)
+        requestNewBootEpochIfNeeded()
     }
 
     /// Requests a new boot epoch, which restarts this node's incarnation and metadata version, if
     /// peers have pushed either counter close to the limit at which other nodes reject it.
-    private func requestNewBootEpochIfNeeded(into effects: inout [GossipEffect]) {
+    private mutating func requestNewBootEpochIfNeeded() {
         guard
             localMember.state.incarnation > GossipLimit.maxIncarnationJump / 2
                 || localMember.versionedMetadata.version > GossipLimit.maxCounter / 2
         else { return }
-        effects.append(.bootEpochBehind(known: localMember.state.bootEpoch))
+        pending.append(.bootEpochBehind(known: localMember.state.bootEpoch))
     }
 
     /// Refutes a suspicion by raising this node's incarnation above the given one. Does nothing
@@ -939,22 +906,23 @@ package struct Membership: Sendable {
         _ bytes: ArraySlice<UInt8>, from source: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
+        defer { flush(into: &effects) }
         guard hasStarted else { return }
         compensateForPause(now: now)
         switch envelope.unwrap(bytes) {
         case .heartbeat(let heartbeat):
-            receive(heartbeat, size: bytes.count, from: source, now: now, into: &effects)
+            receive(heartbeat, size: bytes.count, from: source, now: now)
         case .body(let body):
             guard let datagram = GossipDatagram(body) else { fallthrough }
             return receive(datagram, size: bytes.count, from: source, now: now, into: &effects)
         case .corrupt:
             statistics.undecodable += 1
-            effects.append(.rejected(.undecodable(from: source)))
+            pending.append(.rejected(.undecodable(from: source)))
         case .unsupportedFormat(let format):
             statistics.undecodable += 1
-            effects.append(.rejected(.unsupportedFormat(format, from: source)))
+            pending.append(.rejected(.unsupportedFormat(format, from: source)))
         case .otherCluster(let name, let body):
-            rejectOtherCluster(name, body, size: bytes.count, from: source, into: &effects)
+            rejectOtherCluster(name, body, size: bytes.count, from: source)
         }
         schedule(now: now)
     }
@@ -969,69 +937,60 @@ package struct Membership: Sendable {
     /// Reports a datagram from another cluster and sends a rejection so that the sender can log it
     /// too. A rejection is never replied to, and is never larger than the datagram that caused it.
     private mutating func rejectOtherCluster(
-        _ theirs: String, _ body: ArraySlice<UInt8>, size: Int, from source: GrepvineAddress,
-        into effects: inout [GossipEffect]
+        _ theirs: String, _ body: ArraySlice<UInt8>, size: Int, from source: GrepvineAddress
     ) {
         statistics.wrongCluster += 1
         let mine = envelope.cluster
-        effects.append(.rejected(.wrongCluster(mine: mine, theirs: theirs, from: source)))
+        pending.append(.rejected(.wrongCluster(mine: mine, theirs: theirs, from: source)))
         guard let datagram = GossipDatagram(body), datagram.message != .reject else { return }
-        sendBody(bareBody(.reject), .reject, to: source, limit: size, into: &effects)
+        sendBare(.reject, to: source, limit: size)
     }
 
-    mutating func receive(
-        _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
-    ) {
+    mutating func receive(_ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant) {
         guard datagram.sender.id != id else {
-            receiveFromSelf(datagram, origin, now: now, into: &effects)
+            receiveFromSelf(datagram, origin, now: now)
             return
         }
         // Reply to a request for the member table (a pull) before applying its updates, so that a
         // node that returns at a new address still finds its old address in the reply. Another
         // process with the same id may still be running there.
         let isPull = if case .pull = datagram.message { true } else { false }
-        if isPull, !hasLeft { dispatch(datagram.message, origin, now: now, into: &effects) }
+        if isPull, !hasLeft { dispatch(datagram.message, origin, now: now) }
         let isTable = if case .table = datagram.message { true } else { false }
         for update in datagram.updates {
-            apply(update, from: origin, isFromSync: isTable, now: now, into: &effects)
+            apply(update, from: origin, isFromSync: isTable, now: now)
         }
-        for broadcast in datagram.broadcasts { apply(broadcast, into: &effects) }
+        for broadcast in datagram.broadcasts { apply(broadcast) }
         guard !hasLeft, !isPull else { return }
-        dispatch(datagram.message, origin, now: now, into: &effects)
+        dispatch(datagram.message, origin, now: now)
     }
 
-    private mutating func dispatch(
-        _ message: GossipMessage, _ origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
-    ) {
+    private mutating func dispatch(_ message: GossipMessage, _ origin: PacketOrigin, now: Instant) {
         switch message {
         case .ping(let nonce, let target, let digest):
-            handlePing(nonce, target, digest, origin, now: now, into: &effects)
+            handlePing(nonce, target, digest, origin, now: now)
         case .ack(let nonce, let digest, let healthy):
-            handleAck(nonce, digest, healthy, origin, now: now, into: &effects)
+            handleAck(nonce, digest, healthy, origin, now: now)
         case .pingRequest(let nonce, let target):
-            handlePingRequest(nonce, target, origin, now: now, into: &effects)
+            handlePingRequest(nonce, target, origin, now: now)
         case .relayedAck(let nonce, let healthy): completeProbe(nonce, isHealthy: healthy)
         case .nack(let nonce): probing.recordNack(nonce)
         case .pull(let nonce, let after):
-            handlePull(nonce, after, origin, now: now, into: &effects)
+            handlePull(nonce, after, origin, now: now)
         case .table(let nonce, let next):
-            handleTable(nonce, next, origin, into: &effects)
+            handleTable(nonce, next, origin)
         case .gossip, .reject, .duplicateNode: break
         }
     }
 
-    private mutating func apply(
-        _ broadcast: GossipBroadcast, into effects: inout [GossipEffect]
-    ) {
+    private mutating func apply(_ broadcast: GossipBroadcast) {
         // Accept broadcasts only from known members, so that unknown senders cannot make this node
         // allocate state.
         guard broadcast.origin.id != id, table.index(of: broadcast.origin.id) != nil,
             deduplicators[broadcast.origin.id, default: BroadcastDeduplicator()].admit(broadcast)
         else { return }
         broadcasts.enqueue(broadcast)
-        effects.append(.broadcast(broadcast))
+        pending.append(.broadcast(broadcast))
     }
 
     /// Handles a datagram that the caller has already decrypted. `size` is its size on the wire,
@@ -1040,45 +999,53 @@ package struct Membership: Sendable {
         _ datagram: GossipDatagram, size: Int, from source: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
+        defer { flush(into: &effects) }
         guard hasStarted else { return }
         compensateForPause(now: now)
         statistics.received.count(kind: datagram.message.kind, bytes: size)
         let origin = PacketOrigin(id: datagram.sender.id, address: source, size: size)
-        receive(datagram, origin, now: now, into: &effects)
+        receive(datagram, origin, now: now)
         schedule(now: now)
     }
 
-    /// Encodes a datagram body with no piggybacked updates or broadcasts.
-    private func bareBody(_ message: GossipMessage) -> ByteWriter {
+    /// Encodes a datagram body, padded so that the datagram has at least `minimum` bytes.
+    private func body(
+        _ message: GossipMessage, _ updates: PacketSection = PacketSection(capacity: 0),
+        _ broadcasts: PacketSection = PacketSection(capacity: 0), paddedTo minimum: Int = 0
+    ) -> [UInt8] {
         var writer = ByteWriter(capacity: configuration.maxPacketSize)
-        writeHeader(message, &writer)
-        writer.write(UInt8(0))
-        writer.write(UInt8(0))
-        return writer
-    }
-
-    private func writeHeader(_ message: GossipMessage, _ writer: inout ByteWriter) {
         writer.write(id)
         writer.write(localMember.state.bootEpoch)
         message.encode(into: &writer)
+        updates.write(into: &writer)
+        broadcasts.write(into: &writer)
+        writer.write(zeroes: max(0, minimum - envelope.overhead - writer.bytes.count))
+        return writer.bytes
     }
 
-    /// Wraps a body in the envelope and sends it, unless the datagram would exceed `limit` bytes.
-    private mutating func sendBody(
-        _ body: ByteWriter, _ message: GossipMessage, to address: GrepvineAddress, limit: Int,
-        into effects: inout [GossipEffect]
+    /// Sends a message with no piggybacked updates or broadcasts.
+    private mutating func sendBare(
+        _ message: GossipMessage, to address: GrepvineAddress, limit: Int
     ) {
-        guard body.bytes.count + envelope.overhead <= limit else { return }
-        emit(envelope.wrap(body.bytes), message, to: address, limit: limit, into: &effects)
+        emit(envelope.wrap(body(message)), message, to: address, limit: limit)
     }
 
+    /// Sends a datagram, unless it exceeds `limit` bytes.
     private mutating func emit(
-        _ datagram: [UInt8], _ message: GossipMessage, to address: GrepvineAddress, limit: Int,
-        into effects: inout [GossipEffect]
+        _ datagram: [UInt8], _ message: GossipMessage, to address: GrepvineAddress, limit: Int
     ) {
         guard datagram.count <= limit else { return }
         statistics.sent.count(kind: message.kind, bytes: datagram.count)
-        effects.append(.send(datagram, to: address))
+        pending.append(.send(datagram, to: address))
+    }
+
+    /// Sends a message to a member's own address, in a packet that may have the maximum size.
+    private mutating func send(
+        _ message: GossipMessage, to peer: MemberRecord, atLeast minimum: Int = 0
+    ) {
+        send(
+            message, to: peer.address, about: peer.id, limit: configuration.maxPacketSize,
+            atLeast: minimum)
     }
 
     /// Sends a message with as many piggybacked updates as fit into `limit` bytes. A suspect or
@@ -1088,14 +1055,12 @@ package struct Membership: Sendable {
     /// updates get the rest, and broadcasts may use any space that updates leave (rule S5).
     mutating func send(
         _ message: GossipMessage, to address: GrepvineAddress, about receiver: NodeID, limit: Int,
-        atLeast minimum: Int = 0, into effects: inout [GossipEffect]
+        atLeast minimum: Int = 0
     ) {
         if case .ack(_, _, healthy: true) = message {
             invariant(isHealthy, rule: "S4", "an unhealthy node acknowledges a probe as healthy")
         }
-        var body = ByteWriter(capacity: configuration.maxPacketSize)
-        writeHeader(message, &body)
-        let capacity = limit - envelope.overhead - body.bytes.count - 2
+        let capacity = limit - envelope.overhead - body(message).count
         var updates = PacketSection(capacity: capacity - (broadcasts.isEmpty ? 0 : limit / 4))
         addUpdate(about: receiver, to: &updates)
         let transmissions = configuration.retransmitLimit(members: table.liveCount)
@@ -1116,13 +1081,11 @@ package struct Membership: Sendable {
         if updates.isEmpty, userBroadcasts.isEmpty, minimum == 0,
             let heartbeat = heartbeat(message, to: receiver)
         {
-            emit(envelope.wrap(heartbeat), message, to: address, limit: limit, into: &effects)
+            emit(envelope.wrap(heartbeat), message, to: address, limit: limit)
             return
         }
-        updates.write(into: &body)
-        userBroadcasts.write(into: &body)
-        body.write(zeroes: max(0, minimum - envelope.overhead - body.bytes.count))
-        sendBody(body, message, to: address, limit: limit, into: &effects)
+        let datagram = envelope.wrap(body(message, updates, userBroadcasts, paddedTo: minimum))
+        emit(datagram, message, to: address, limit: limit)
     }
 
     /// Piggybacks this node's view of the receiver, so that the receiver can refute it: if that
@@ -1139,14 +1102,12 @@ package struct Membership: Sendable {
 
     /// Runs a gossip round if one is due, sending queued updates and broadcasts to a few random
     /// live members.
-    mutating func gossip(now: Instant, into effects: inout [GossipEffect]) {
+    mutating func gossip(now: Instant) {
         guard nextGossip <= now, !isDrained else { return }
         nextGossip = now + configuration.gossipInterval
         for peer in randomPeers(configuration.gossipFanout, where: \.liveness.isLive) {
             guard !isDrained else { return }
-            send(
-                .gossip, to: peer.address, about: peer.id, limit: configuration.maxPacketSize,
-                into: &effects)
+            send(.gossip, to: peer)
         }
     }
 
@@ -1242,8 +1203,8 @@ extension Membership {
         }
     }
 
-    private mutating func contactSeeds(now: Instant, into effects: inout [GossipEffect]) {
-        resolveNames(now: now, into: &effects)
+    private mutating func contactSeeds(now: Instant) {
+        resolveNames(now: now)
         let maxDelay = maxSeedDelay
         for index in seeds.seeds.indices {
             guard !hasLiveMember(seeds.seeds[index]),
@@ -1251,7 +1212,7 @@ extension Membership {
             else { continue }
             seeds.markContacted(index, now: now, maxDelay: maxDelay)
             let address = seeds.seeds[index].address
-            pull(after: nil, seed: address, from: address, into: &effects)
+            pull(after: nil, seed: address, from: address)
         }
     }
 
@@ -1261,11 +1222,11 @@ extension Membership {
         isIsolated ? configuration.resolveIntervalIsolated : configuration.resolveIntervalConnected
     }
 
-    private mutating func resolveNames(now: Instant, into effects: inout [GossipEffect]) {
+    private mutating func resolveNames(now: Instant) {
         for index in seeds.hostnames.indices
         where seeds.nextResolution(index, interval: resolveInterval) <= now {
             seeds.markResolving(index, now: now)
-            effects.append(.resolve(seeds.hostnames[index].address))
+            pending.append(.resolve(seeds.hostnames[index].address))
         }
     }
 
@@ -1274,9 +1235,10 @@ extension Membership {
         _ name: GrepvineAddress, to addresses: [GrepvineAddress], now: Instant,
         into effects: inout [GossipEffect]
     ) {
+        defer { flush(into: &effects) }
         seeds.resolved(name, to: addresses, except: localMember.address)
         guard hasStarted, !hasLeft else { return }
-        contactSeeds(now: now, into: &effects)
+        contactSeeds(now: now)
         schedule(now: now)
     }
 
@@ -1284,32 +1246,26 @@ extension Membership {
     /// The request is padded because the reply may not be larger than the request (rule S6).
     mutating func pull(
         after cursor: NodeID?, seed: GrepvineAddress?, isIntroduction: Bool = false,
-        from address: GrepvineAddress,
-        into effects: inout [GossipEffect]
+        from address: GrepvineAddress
     ) {
         let pull = MemberTablePullTracker.Pull(
             nonce: random.next(), seed: seed, isIntroduction: isIntroduction)
         pulls.add(pull)
         statistics.pulls += 1
-        var body = ByteWriter(capacity: configuration.maxPacketSize)
-        writeHeader(.pull(nonce: pull.nonce, after: cursor), &body)
-        body.write(UInt8(1))
-        localMember.makeUpdate(withMetadata: true).encode(into: &body)
-        body.write(UInt8(0))
-        let padding = configuration.maxPacketSize - envelope.overhead - body.bytes.count
-        body.write(zeroes: max(0, padding))
-        sendBody(
-            body, .pull(nonce: 0, after: nil), to: address, limit: configuration.maxPacketSize,
-            into: &effects)
+        let message = GossipMessage.pull(nonce: pull.nonce, after: cursor)
+        var own = PacketSection(capacity: .max)
+        own.add { localMember.makeUpdate(withMetadata: true).encode(into: &$0) }
+        let size = configuration.maxPacketSize
+        let datagram = envelope.wrap(body(message, own, paddedTo: size))
+        emit(datagram, message, to: address, limit: size)
     }
 
     private mutating func handlePull(
-        _ nonce: UInt64, _ after: NodeID?, _ origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
+        _ nonce: UInt64, _ after: NodeID?, _ origin: PacketOrigin, now: Instant
     ) {
         let limit = min(origin.size, configuration.maxPacketSize)
         let first = after.map(table.insertionIndex(of:)) ?? 0
-        let headerSize = bareBody(.table(nonce: nonce, next: id)).bytes.count
+        let headerSize = body(.table(nonce: nonce, next: id)).count
         var updates = PacketSection(capacity: limit - envelope.overhead - headerSize)
         var last = after
         var next: NodeID?
@@ -1320,14 +1276,10 @@ extension Membership {
             }
             last = peer.id
         }
-        var body = ByteWriter(capacity: configuration.maxPacketSize)
-        writeHeader(.table(nonce: nonce, next: updates.isEmpty ? nil : next), &body)
-        updates.write(into: &body)
-        body.write(UInt8(0))
-        let reply = effects.count
-        sendBody(
-            body, .table(nonce: 0, next: nil), to: origin.address, limit: limit, into: &effects)
-        assertNoAmplification(effects[reply...], of: origin)
+        let page = GossipMessage.table(nonce: nonce, next: updates.isEmpty ? nil : next)
+        let reply = pending.count
+        emit(envelope.wrap(body(page, updates)), page, to: origin.address, limit: limit)
+        assertNoAmplification(pending[reply...], of: origin)
     }
 
     /// Returns whether a member is included when member tables are synced. Dead and departed
@@ -1339,26 +1291,26 @@ extension Membership {
             || now - peer.since < configuration.deadMemberRetention / 2
     }
 
-    private mutating func handleTable(
-        _ nonce: UInt64, _ next: NodeID?, _ origin: PacketOrigin, into effects: inout [GossipEffect]
-    ) {
+    private mutating func handleTable(_ nonce: UInt64, _ next: NodeID?, _ origin: PacketOrigin) {
         guard let request = pulls.take(nonce) else { return }
         if let seed = request.seed { seeds.markReplied(seed, by: origin.id) }
         // A reply with a `next` cursor contains at least one update, so paging always advances.
         guard let next, !request.isIntroduction else { return }
+        sync(with: origin, after: next)
+    }
+
+    /// Compares the tables over the peer's stream, or pulls a page if it has none.
+    private mutating func sync(with origin: PacketOrigin, after cursor: NodeID?) {
         if links.contains(origin.id) {
-            startSync(with: origin.id, into: &effects)
+            startSync(with: origin.id)
         } else {
-            pull(after: next, seed: nil, from: origin.address, into: &effects)
+            pull(after: cursor, seed: nil, from: origin.address)
         }
     }
 
     /// Starts a state sync if a peer's table digest differs and queued gossip is unlikely to
     /// explain the difference. Syncs that change nothing back off exponentially.
-    mutating func compare(
-        _ digest: UInt64, with origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
-    ) {
+    mutating func compare(_ digest: UInt64, with origin: PacketOrigin, now: Instant) {
         pulls.nextSync = min(pulls.nextSync, now + pulls.syncDelay)
         guard digest != table.digest, pulls.nextSync <= now,
             dissemination.isEmpty || pulls.nextSync + configuration.probeInterval * 4 <= now
@@ -1366,11 +1318,7 @@ extension Membership {
         pulls.nextSync = now + pulls.syncDelay
         let backoff = Backoff(from: pulls.syncDelay, to: configuration.maxDeadProbeDelay)
         pulls.syncDelay = backoff.delay(doublings: 1)
-        if links.contains(origin.id) {
-            startSync(with: origin.id, into: &effects)
-        } else {
-            pull(after: nil, seed: nil, from: origin.address, into: &effects)
-        }
+        sync(with: origin, after: nil)
     }
 }
 
@@ -1399,6 +1347,7 @@ extension Membership {
         stream bytes: ArraySlice<UInt8>, from peer: NodeID, now: Instant,
         into effects: inout [GossipEffect]
     ) -> Bool {
+        defer { flush(into: &effects) }
         guard hasStarted, peer != id else { return true }
         guard let message = GossipStreamMessage(bytes) else {
             statistics.undecodable += 1
@@ -1408,26 +1357,23 @@ extension Membership {
         statistics.received.count(kind: 0, bytes: bytes.count)
         switch message {
         case .probe(let nonce):
-            stream(
-                .probeAck(nonce: nonce, healthy: isHealthy && !hasLeft), to: peer, into: &effects)
+            stream(.probeAck(nonce: nonce, healthy: isHealthy && !hasLeft), to: peer)
         case .probeAck(let nonce, let healthy):
             handleStreamAck(nonce, healthy, from: peer, now: now)
-        case .compare(let digests): compare(digests, with: peer, into: &effects)
+        case .compare(let digests): compare(digests, with: peer)
         case .differ(let buckets, let entries):
-            handleDiffer(buckets, entries, of: peer, now: now, into: &effects)
+            handleDiffer(buckets, entries, of: peer, now: now)
         case .updates(let updates, let wanted):
-            handleUpdates(updates, wanted, from: peer, now: now, into: &effects)
+            handleUpdates(updates, wanted, from: peer, now: now)
         }
         schedule(now: now)
         return true
     }
 
-    mutating func stream(
-        _ message: GossipStreamMessage, to peer: NodeID, into effects: inout [GossipEffect]
-    ) {
+    mutating func stream(_ message: GossipStreamMessage, to peer: NodeID) {
         let bytes = message.encoded()
         statistics.sent.count(kind: 0, bytes: bytes.count)
-        effects.append(.stream(bytes, to: peer))
+        pending.append(.stream(bytes, to: peer))
     }
 
     private mutating func handleStreamAck(
@@ -1445,8 +1391,8 @@ extension Membership {
     // the members that differ. Equal tables never start a sync, because every ping carries a digest
     // of the entire table.
 
-    mutating func startSync(with peer: NodeID, into effects: inout [GossipEffect]) {
-        stream(.compare(digests: bucketDigests), to: peer, into: &effects)
+    mutating func startSync(with peer: NodeID) {
+        stream(.compare(digests: bucketDigests), to: peer)
     }
 
     private var bucketDigests: [UInt64] {
@@ -1457,9 +1403,7 @@ extension Membership {
 
     private static func bucket(of id: NodeID) -> Int { Int((id.high ^ id.low) & 63) }
 
-    private mutating func compare(
-        _ digests: [UInt64], with peer: NodeID, into effects: inout [GossipEffect]
-    ) {
+    private mutating func compare(_ digests: [UInt64], with peer: NodeID) {
         var buckets: UInt64 = 0
         for (bucket, digest) in bucketDigests.enumerated() where digest != digests[bucket] {
             buckets |= 1 << UInt64(bucket)
@@ -1467,15 +1411,14 @@ extension Membership {
         guard buckets != 0 else { return }
         let entries = table.peers.filter { buckets >> UInt64(Self.bucket(of: $0.id)) & 1 == 1 }
             .map { GossipStreamMessage.Entry(id: $0.id, fingerprint: $0.fingerprint) }
-        stream(.differ(buckets: buckets, entries: entries), to: peer, into: &effects)
+        stream(.differ(buckets: buckets, entries: entries), to: peer)
     }
 
     /// Compares the peer's entries with the local table, sends updates for members that differ, and
     /// requests the peer's. Both lists are sorted by id; an unsorted list from the peer is
     /// tolerated.
     private mutating func handleDiffer(
-        _ buckets: UInt64, _ entries: [GossipStreamMessage.Entry], of peer: NodeID, now: Instant,
-        into effects: inout [GossipEffect]
+        _ buckets: UInt64, _ entries: [GossipStreamMessage.Entry], of peer: NodeID, now: Instant
     ) {
         var toSend: [NodeID] = []
         var wanted: [NodeID] = []
@@ -1492,27 +1435,23 @@ extension Membership {
         }
         wanted += rest.map(\.id)
         guard !toSend.isEmpty || !wanted.isEmpty else { return }
-        send(updatesFor: toSend, wanted: wanted, to: peer, into: &effects)
+        send(updatesFor: toSend, wanted: wanted, to: peer)
     }
 
     private mutating func handleUpdates(
-        _ updates: [MembershipUpdate], _ wanted: [NodeID], from peer: NodeID, now: Instant,
-        into effects: inout [GossipEffect]
+        _ updates: [MembershipUpdate], _ wanted: [NodeID], from peer: NodeID, now: Instant
     ) {
         let origin = PacketOrigin(
             id: peer, address: table[peer]?.address ?? localMember.address, size: 0)
         for update in updates {
-            apply(update, from: origin, isFromSync: true, now: now, into: &effects)
+            apply(update, from: origin, isFromSync: true, now: now)
         }
         guard !wanted.isEmpty else { return }
-        send(updatesFor: wanted, wanted: [], to: peer, into: &effects)
+        send(updatesFor: wanted, wanted: [], to: peer)
     }
 
     /// Sends as many updates as fit into one message. The next sync picks up the rest.
-    private mutating func send(
-        updatesFor ids: [NodeID], wanted: [NodeID], to peer: NodeID,
-        into effects: inout [GossipEffect]
-    ) {
+    private mutating func send(updatesFor ids: [NodeID], wanted: [NodeID], to peer: NodeID) {
         var updates: [MembershipUpdate] = []
         var bytes = 16 * wanted.count
         for id in ids where bytes < GossipStreamMessage.maxSize {
@@ -1522,7 +1461,7 @@ extension Membership {
             bytes += update.maxEncodedSize
         }
         statistics.syncedUpdates += updates.count
-        stream(.updates(updates, wanted: wanted), to: peer, into: &effects)
+        stream(.updates(updates, wanted: wanted), to: peer)
     }
 }
 
@@ -1566,25 +1505,20 @@ extension Membership {
 
     /// Pings an address at which another process may be using this node's id, at most once per
     /// second.
-    mutating func challenge(
-        _ address: GrepvineAddress, now: Instant, into effects: inout [GossipEffect]
-    ) {
+    mutating func challenge(_ address: GrepvineAddress, now: Instant) {
         guard address != localMember.address, !hasLeft,
             lastChallenge.map({ $0.at + .seconds(1) <= now }) ?? true
         else { return }
         let nonce = random.next()
         lastChallenge = (nonce, now)
-        let ping = pingMessage(nonce, id)
-        sendBody(
-            bareBody(ping), ping, to: address, limit: configuration.maxPacketSize, into: &effects)
+        sendBare(pingMessage(nonce, id), to: address, limit: configuration.maxPacketSize)
     }
 
     /// Handles a datagram that carries this node's own id. It may be this node's own pull (a seed
     /// points at the node itself), a delayed datagram from a previous boot, or a datagram from a
     /// duplicate process.
     private mutating func receiveFromSelf(
-        _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant,
-        into effects: inout [GossipEffect]
+        _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant
     ) {
         if case .pull(let nonce, _) = datagram.message, let pull = pulls.take(nonce) {
             if let seed = pull.seed { seeds.markReplied(seed, by: id) }
@@ -1601,14 +1535,14 @@ extension Membership {
             // to which another member's name still resolves.
             return
         case .ping(let nonce, id, _), .pull(let nonce, _):
-            effects.append(.rejected(.duplicateID(id, address: origin.address)))
+            pending.append(.rejected(.duplicateID(id, address: origin.address)))
             let reply = duplicateNodeReply(nonce, now: now)
-            sendBody(bareBody(reply), reply, to: origin.address, limit: origin.size, into: &effects)
-            refuse(datagram.sender.bootEpoch, into: &effects)
+            sendBare(reply, to: origin.address, limit: origin.size)
+            refuse(datagram.sender.bootEpoch)
         case .duplicateNode(let nonce, let isEstablished, let theirFirstBootEpoch):
             guard lastChallenge?.nonce == nonce || pulls.take(nonce) != nil else { return }
             lastChallenge = nil
-            effects.append(.rejected(.duplicateID(id, address: origin.address)))
+            pending.append(.rejected(.duplicateID(id, address: origin.address)))
             let theirs = datagram.sender.bootEpoch
             // Decide which of two processes with the same node id must stop. A newcomer (recently
             // joined) always yields to an established process. Between two newcomers the earlier
@@ -1618,29 +1552,29 @@ extension Membership {
                 ? isEstablished || theirFirstBootEpoch < firstBootEpoch
                 : isEstablished && theirs > localMember.state.bootEpoch
             if mustYield {
-                effects.append(.displaced(by: origin.address))
+                pending.append(.displaced(by: origin.address))
             } else if !isEstablished {
-                refuse(theirs, into: &effects)
+                refuse(theirs)
             }
             return
         default: break
         }
-        if isNewcomer(now: now) { challenge(origin.address, now: now, into: &effects) }
+        if isNewcomer(now: now) { challenge(origin.address, now: now) }
     }
 
-    private mutating func refuse(_ bootEpoch: UInt64, into effects: inout [GossipEffect]) {
+    private mutating func refuse(_ bootEpoch: UInt64) {
         guard bootEpoch <= maxBootEpoch else { return }
         refusedBootEpoch = max(refusedBootEpoch, bootEpoch)
-        supersedeDuplicate(into: &effects)
+        supersedeDuplicate()
     }
 
     /// Requests a boot epoch above that of a refused duplicate, if a peer has taken the duplicate
     /// for a restart of this node. Only a higher boot epoch switches that peer back. The duplicate
     /// may have answered it in this node's name, so the caller recovers as after a loss of data.
-    private func supersedeDuplicate(into effects: inout [GossipEffect]) {
+    private mutating func supersedeDuplicate() {
         guard listedBootEpoch > localMember.state.bootEpoch, listedBootEpoch <= refusedBootEpoch
         else { return }
-        effects.append(.bootEpochBehind(known: refusedBootEpoch))
+        pending.append(.bootEpochBehind(known: refusedBootEpoch))
     }
 }
 
@@ -1667,6 +1601,7 @@ extension Membership {
         by process: MemberIdentity, at address: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
+        defer { flush(into: &effects) }
         guard hasStarted, let known = table[process.id], known.address != address,
             known.state.bootEpoch < process.bootEpoch,
             address.host.utf8.count <= GossipLimit.maxHostLength
@@ -1675,7 +1610,7 @@ extension Membership {
             id: process.id, name: known.name, address: address,
             state: MemberState(bootEpoch: process.bootEpoch, incarnation: 0, liveness: .alive))
         let origin = PacketOrigin(id: process.id, address: address, size: 0)
-        apply(update, from: origin, isFromSync: false, now: now, into: &effects)
+        apply(update, from: origin, isFromSync: false, now: now)
         schedule(now: now)
     }
 }

@@ -66,8 +66,7 @@ extension Membership {
     }
 
     mutating func receive(
-        _ heartbeat: Heartbeat, size: Int, from source: GrepvineAddress, now: Instant,
-        into effects: inout [GossipEffect]
+        _ heartbeat: Heartbeat, size: Int, from source: GrepvineAddress, now: Instant
     ) {
         switch heartbeat {
         case .ping(let sender, let nonce, let target, let digest):
@@ -75,16 +74,16 @@ extension Membership {
             statistics.received.count(kind: message.kind, bytes: size)
             guard !hasLeft, target == Heartbeat.shortID(of: id), sender != id else { return }
             let origin = PacketOrigin(id: sender, address: source, size: size)
-            handlePing(nonce, id, digest, origin, now: now, into: &effects)
+            handlePing(nonce, id, digest, origin, now: now)
         case .ack(let nonce, let digest):
             let message = GossipMessage.ack(nonce: nonce, digest: digest, healthy: true)
             statistics.received.count(kind: message.kind, bytes: size)
             guard !hasLeft else { return }
-            relayAck(nonce, isHealthy: true, into: &effects)
+            relayAck(nonce, isHealthy: true)
             // Ignore an ack whose probe has already ended.
             guard let probe = probing.probe(nonce) else { return }
             let origin = PacketOrigin(id: probe.target, address: source, size: size)
-            handleAck(nonce, digest, true, origin, now: now, into: &effects)
+            handleAck(nonce, digest, true, origin, now: now)
         }
     }
 }
