@@ -100,7 +100,7 @@ struct LifeguardTests {
             var piggybacked: [MembershipUpdate] = []
             network.with(0) { node, now, effects in
                 // Empty the dissemination queue, so that only the buddy system can add the update.
-                node.dissemination = DisseminationQueue()
+                node.dissemination = TransmitLimitedQueue<UpdateTopic>()
                 effects = []
                 node.send(
                     node.pingMessage(1, suspect), to: TestNetwork.address(2), about: suspect,

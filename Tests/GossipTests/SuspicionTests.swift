@@ -68,7 +68,7 @@ struct SuspicionTests {
 
     @Test("the queue holds one entry per member and kind, and the least sent goes first")
     func dissemination() {
-        var queue = DisseminationQueue()
+        var queue = TransmitLimitedQueue<UpdateTopic>()
         let ids = (0..<3).map { NodeID(high: 0, low: $0) }
         for _ in 0..<5 {
             for id in ids { queue.enqueue(id, .state) }
@@ -88,7 +88,7 @@ struct SuspicionTests {
         #expect(order == [ids[1], ids[0], ids[2]])
         queue.enqueue(ids[0], .metadata)
         queue.send(limit: 3) { _ in .taken }
-        #expect(queue.topics.map(\.id) == [ids[0], ids[1], ids[0]])
+        #expect(queue.entries.map(\.item.id) == [ids[0], ids[1], ids[0]])
         for _ in 0..<2 { queue.send(limit: 3) { _ in .taken } }
         #expect(queue.isEmpty)
     }
@@ -111,7 +111,7 @@ struct SuspicionTests {
 
     @Test("a new broadcast replaces the queued one of the same origin and kind")
     func broadcastsReplace() {
-        var queue = BroadcastQueue()
+        var queue = TransmitLimitedQueue<GossipBroadcast>()
         func add(_ low: UInt64, _ kind: BroadcastKind, _ sequence: UInt64) {
             queue.enqueue(
                 GossipBroadcast(
@@ -128,8 +128,10 @@ struct SuspicionTests {
             return .taken
         }
         #expect(sent == [2, 1, 3])
-        for low in 0..<UInt64(2 * BroadcastQueue.capacity) { add(low, .topology, 9) }
-        #expect(queue.count == BroadcastQueue.capacity)
+        for low in 0..<UInt64(2 * TransmitLimitedQueue<GossipBroadcast>.capacity) {
+            add(low, .topology, 9)
+        }
+        #expect(queue.count == TransmitLimitedQueue<GossipBroadcast>.capacity)
     }
 
     @Test("backoff doubles up to its limit, and jitter shortens it by at most a quarter")

@@ -27,10 +27,17 @@ struct TransmitLimitedQueue<Item: Sendable>: Sendable {
 
     /// The entries in send order.
     private(set) var entries: [Entry] = []
+    private var lastSequence: Int64 = 0
 
     var isEmpty: Bool { entries.isEmpty }
 
-    mutating func insert(_ item: Item, rank: Int64) { insert(Entry(item: item, rank: rank)) }
+    var count: Int { entries.count }
+
+    /// Queues an item before or after the others that have not been sent yet.
+    mutating func insert(_ item: Item, isFirst: Bool) {
+        lastSequence += 1
+        insert(Entry(item: item, rank: isFirst ? -lastSequence : lastSequence))
+    }
 
     mutating func removeAll(where shouldRemove: (Item) -> Bool) {
         entries.removeAll { shouldRemove($0.item) }

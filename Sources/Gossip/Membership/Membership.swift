@@ -22,8 +22,8 @@ package struct Membership: Sendable {
     let envelope: GossipDatagramFraming
     var random: SeededGenerator
     var table = MemberTable()
-    var dissemination = DisseminationQueue()
-    var broadcasts = BroadcastQueue()
+    var dissemination = TransmitLimitedQueue<UpdateTopic>()
+    var broadcasts = TransmitLimitedQueue<GossipBroadcast>()
     /// Broadcast deduplication state per origin. Never iterated, so dictionary order cannot affect
     /// determinism.
     private var deduplicators: [NodeID: BroadcastDeduplicator] = [:]
@@ -818,7 +818,7 @@ package struct Membership: Sendable {
 
     /// Queues an update for gossip and resets the state sync backoff, because other members' tables
     /// may now differ from this one.
-    private mutating func disseminate(_ id: NodeID, _ kind: DisseminationQueue.Kind) {
+    private mutating func disseminate(_ id: NodeID, _ kind: UpdateTopic.Kind) {
         dissemination.enqueue(id, kind)
         pulls.syncDelay = configuration.probeInterval
     }
