@@ -27,7 +27,7 @@ struct PlacementNodes {
     init(_ members: [Member], replicas: Int) {
         let staying = members.indices.filter { members[$0].state != .leaving }
         let eligible = staying.isEmpty ? Array(members.indices) : staying
-        let zoneLabels = Self.sortedDistinct(eligible.map { members[$0].zone })
+        let zoneLabels = Set(eligible.map { members[$0].zone }).sorted()
         let processes = Set(eligible.map { Self.processLabel(members[$0]) }).count
         width = min(replicas, processes)
         // With too few hosts, spread the replicas over processes, as over the nodes of one host.
@@ -35,7 +35,7 @@ struct PlacementNodes {
             Set(eligible.map { Self.hostLabel(members[$0]) }).count < width
             && processes < eligible.count
         let label = { Self.hostLabel($0) + (separatesProcesses ? Self.processLabel($0) : "") }
-        let hostLabels = Self.sortedDistinct(eligible.map { label(members[$0]) })
+        let hostLabels = Set(eligible.map { label(members[$0]) }).sorted()
         all = eligible.map { index in
             let member = members[index]
             return PlacementNode(
@@ -63,12 +63,6 @@ struct PlacementNodes {
     private static func hostLabel(_ member: Member) -> String {
         let own = member.host.isEmpty ? member.id.description : ""
         return [member.zone, member.host, own].joined(separator: "\0")
-    }
-
-    private static func sortedDistinct(_ labels: [String]) -> [String] {
-        labels.sorted().reduce(into: []) { distinct, label in
-            if distinct.last != label { distinct.append(label) }
-        }
     }
 
     private static func position(of label: String, in labels: [String]) -> Int {

@@ -80,34 +80,19 @@ struct PreferredOwnerSelector {
     /// Makes `source` the preferred owner of one partition fewer, by passing that role along the
     /// shortest chain of nodes that ends at one below its target count.
     private mutating func moveAlongPath(_ source: Int) -> Bool {
-        var incoming: [Int?] = Array(repeating: nil, count: count.count)
-        var seen = Array(repeating: false, count: count.count)
-        var queue = [source]
-        var head = 0
-        seen[source] = true
-        while head < queue.count {
-            let node = queue[head]
-            head += 1
+        var search = AugmentingPathSearch(nodeCount: count.count, source: source)
+        while let node = search.next() {
             for partition in 0..<Partition.count where Int(first[partition]) == node {
-                for owner in owners(partition) where !seen[Int(owner)] {
-                    seen[Int(owner)] = true
-                    incoming[Int(owner)] = partition
-                    queue.append(Int(owner))
+                for owner in owners(partition) where !search.isVisited(Int(owner)) {
+                    search.visit(Int(owner), from: node, position: partition)
                     guard deficit(owner) > 0 else { continue }
-                    applyMoves(from: incoming, to: owner)
+                    for move in search.chain(to: Int(owner)) {
+                        assign(UInt16(move.owner), first: move.position)
+                    }
                     return true
                 }
             }
         }
         return false
-    }
-
-    private mutating func applyMoves(from incoming: [Int?], to last: UInt16) {
-        var owner = last
-        while let partition = incoming[Int(owner)] {
-            let previous = first[partition]
-            assign(owner, first: partition)
-            owner = previous
-        }
     }
 }

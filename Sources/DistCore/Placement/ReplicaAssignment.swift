@@ -212,9 +212,9 @@ struct ReplicaAssignment {
     }
 }
 
-/// Breadth-first search for an augmenting path over nodes. An edge is a replica that can move from
-/// one node to another.
-private struct AugmentingPathSearch {
+/// Breadth-first search for an augmenting path over nodes. An edge is a replica, or the role of
+/// preferred owner, that can move from one node to another.
+struct AugmentingPathSearch {
     private var queue: [Int]
     private var head = 0
     private var parents: [Int?]
@@ -255,7 +255,7 @@ private struct AugmentingPathSearch {
         return false
     }
 
-    /// The replica moves that lead to `node`, each as an owner table index and its new owner.
+    /// The moves that lead to `node`, each as the position given to `visit` and its new owner.
     func chain(to node: Int) -> [(position: Int, owner: Int)] {
         var moves: [(position: Int, owner: Int)] = []
         var current = node
