@@ -55,7 +55,6 @@ struct VersionClockTests {
         let timestamp = Self.clock(10_000 + ahead, counter)
         let accepted = clock.observe(timestamp, at: Self.wall(10_000))
         #expect(accepted == isAccepted)
-        #expect(clock.rejectedCount == (isAccepted ? 0 : 1))
         #expect(clock.latest == (isAccepted ? timestamp : before))
     }
 
@@ -86,7 +85,6 @@ struct VersionClockTests {
         _ = clock.next(at: Self.wall(60_000))
         let own = clock.observe(Self.clock(59_000), at: Self.wall(1_000))
         #expect(own)
-        #expect(clock.rejectedCount == 0)
     }
 
     @Test("extreme wall times saturate, and the maximum timestamp is rejected")

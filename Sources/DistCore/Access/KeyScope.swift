@@ -96,11 +96,7 @@ package struct KeyPattern: Hashable, Sendable {
     package func matches(_ name: [UInt8]) -> Bool { RedisGlob.matches(glob[...], name[...]) }
 
     package func matches(_ name: RawSpan) -> Bool {
-        guard let prefixLength else {
-            var bytes = [UInt8](repeating: 0, count: name.byteCount)
-            for index in bytes.indices { bytes[index] = name[index] }
-            return matches(bytes)
-        }
+        guard let prefixLength else { return matches([UInt8](copying: name)) }
         guard name.byteCount >= prefixLength else { return false }
         for index in 0..<prefixLength where name[index] != glob[index] { return false }
         return true

@@ -53,6 +53,10 @@ extension RawSpan {
 }
 
 extension [UInt8] {
+    package init(copying bytes: RawSpan) {
+        self = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
+    }
+
     /// Calls `body` with the bytes. The modules of the client use this instead of `span`, which
     /// needs macOS 26.
     @inline(__always)

@@ -79,19 +79,11 @@ extension Duration {
         min(max(self, .seconds(-3_155_760_000)), .seconds(3_155_760_000))
     }
 
-    /// A form of `components` that does not trap if the seconds exceed 64 bits, as a sum's can.
-    private var clampedComponents: (seconds: Int64, attoseconds: Int64) {
-        min(max(self, .seconds(-Int64.max)), .seconds(Int64.max)).components
-    }
-
     /// The duration in nanoseconds, truncated towards zero. Saturates at about ±292 years.
     package var wholeNanoseconds: Int64 {
         // Durations up to about nine seconds avoid a 128-bit division.
-        if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000 }
-        let (seconds, attoseconds) = clampedComponents
-        let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
-        let (sum, carried) = scaled.addingReportingOverflow(attoseconds / 1_000_000_000)
-        return overflow || carried ? (seconds < 0 ? .min : .max) : sum
+        if let short = Int64(exactly: attoseconds) { return short / 1_000_000_000 }
+        return Int64(clamping: attoseconds / 1_000_000_000)
     }
 
     /// The duration in microseconds, truncated towards zero.
@@ -99,10 +91,7 @@ extension Duration {
 
     /// The duration in milliseconds, truncated towards zero.
     package var wholeMilliseconds: Int64 {
-        if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000_000_000 }
-        let (seconds, attoseconds) = clampedComponents
-        let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1000)
-        return overflow
-            ? (seconds < 0 ? .min : .max) : scaled &+ attoseconds / 1_000_000_000_000_000
+        if let short = Int64(exactly: attoseconds) { return short / 1_000_000_000_000_000 }
+        return Int64(clamping: attoseconds / 1_000_000_000_000_000)
     }
 }

@@ -283,7 +283,7 @@ extension Record {
             kind: flags & RecordLayout.isTombstone == 0 ? .value : .tombstone,
             expiry: expires ? GrepvineTime(milliseconds: expiry) : nil,
             contentType: GrepvineContentType(rawValue: bytes[RecordLayout.contentType]),
-            value: bytes.extracting(valueStart..<end).array)
+            value: [UInt8](copying: bytes.extracting(valueStart..<end)))
     }
 }
 
@@ -304,12 +304,7 @@ extension RawSpan {
     fileprivate func key(reusing known: GrepvineKey?) -> GrepvineKey {
         guard let known, known.bytes.count == byteCount,
             known.bytes.withRawSpan({ commonPrefixLength(with: $0) }) == byteCount
-        else { return GrepvineKey(array) }
+        else { return GrepvineKey([UInt8](copying: self)) }
         return known
-    }
-
-    /// A copy of the bytes.
-    fileprivate var array: [UInt8] {
-        unsafe withUnsafeBytes { unsafe Array($0) }
     }
 }

@@ -398,17 +398,7 @@ public struct GrepSummary: Hashable, Sendable {
         case groups = 6
 
         /// A stable, machine-readable name, equal to the name of the case.
-        package var name: String {
-            switch self {
-            case .unreachable: "unreachable"
-            case .deadline: "deadline"
-            case .bytes: "bytes"
-            case .overloaded: "overloaded"
-            case .stale: "stale"
-            case .unreadable: "unreadable"
-            case .groups: "groups"
-            }
-        }
+        package var name: String { "\(self)" }
     }
 
     /// Whether the results are complete: no partition was left out because of a failure or a

@@ -3,8 +3,6 @@
 package final class VersionClock {
     package private(set) var origin: UInt64
     private var last = HybridTimestamp(rawValue: 0)
-    /// Number of timestamps rejected for being too far in the future (rule V3).
-    package private(set) var rejectedCount: UInt64 = 0
 
     /// How far a received timestamp may be ahead of both local time and the highest known timestamp
     /// (rule V3).
@@ -47,10 +45,7 @@ package final class VersionClock {
     /// unchanged, if the timestamp is too far in the future.
     package func observe(_ clock: HybridTimestamp, at wall: GrepvineTime) -> Bool {
         guard clock > last else { return true }
-        guard clock.wall - max(wall, last.wall) <= Self.tolerance else {
-            rejectedCount += 1
-            return false
-        }
+        guard clock.wall - max(wall, last.wall) <= Self.tolerance else { return false }
         last = clock
         return true
     }

@@ -26,12 +26,6 @@ private struct MsgpackWalker {
     var budget: Int
     let limit: Int
 
-    init(bytes: UnsafeRawBufferPointer, budget: Int, limit: Int) {
-        self.bytes = bytes
-        self.budget = budget
-        self.limit = limit
-    }
-
     /// Validates and skips one value. Only arrays and maps recurse, so the depth limit also bounds
     /// the call stack.
     mutating func skipValue(depth: Int) throws(MsgpackError) {

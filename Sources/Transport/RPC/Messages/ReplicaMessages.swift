@@ -364,7 +364,3 @@ extension RawSpan {
             clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))
     }
 }
-
-extension [UInt8] {
-    package init(copying bytes: RawSpan) { self = bytes.withUnsafeBytes { Array($0) } }
-}
