@@ -30,6 +30,7 @@ package struct MembershipUpdate: Hashable, Sendable {
     }
 
     private static let metadataFlag: UInt8 = 0x80
+    private static let livenesses: [GrepvineMember.Liveness] = [.alive, .suspect, .dead, .left]
 
     package func encode(into writer: inout ByteWriter) {
         writer.write(state.liveness.rank | (versionedMetadata == nil ? 0 : Self.metadataFlag))
@@ -53,7 +54,7 @@ package struct MembershipUpdate: Hashable, Sendable {
 
     package init?(from reader: inout ByteReader) {
         guard let flags = reader.readUInt8(),
-            let liveness = GrepvineMember.Liveness(rank: flags & ~Self.metadataFlag),
+            let liveness = Self.livenesses.first(where: { $0.rank == flags & ~Self.metadataFlag }),
             let id = reader.readNodeID(),
             let bootEpoch = reader.readCounter(), let incarnation = reader.readCounter(),
             let name = reader.readText(limit: GossipLimit.maxMemberNameLength),

@@ -58,16 +58,6 @@ extension GrepvineMember.Liveness {
         }
     }
 
-    package init?(rank: UInt8) {
-        switch rank {
-        case 0: self = .alive
-        case 1: self = .suspect
-        case 2: self = .dead
-        case 3: self = .left
-        default: return nil
-        }
-    }
-
     /// Whether the member still counts as a participant: it is alive or suspect.
     package var isLive: Bool { rank < 2 }
 }

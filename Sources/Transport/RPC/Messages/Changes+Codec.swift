@@ -59,7 +59,7 @@ extension MsgpackWriter {
         writeArray(count: 6)
         write(change.key)
         write(change.version)
-        write(UInt64(change.kind.wireCode))
+        write(optional: GrepvineChange.Kind.wireOrder.firstIndex(of: change.kind))
         write(optional: change.contentType.map { Int($0.rawValue) })
         write(change.expiry)
         if let value = change.value { write(binary: value) } else { writeNil() }
@@ -130,7 +130,7 @@ extension MsgpackReader {
     private mutating func readChange() throws(MsgpackError) -> GrepvineChange {
         try enterArray(6)
         let (key, version, code) = (try readKey(), try readVersion(), try readUInt8())
-        guard let kind = GrepvineChange.Kind(wireCode: code) else {
+        guard let kind = GrepvineChange.Kind.wireOrder.dropFirst(Int(code)).first else {
             throw .invalid("a known kind of change")
         }
         return GrepvineChange(
@@ -142,20 +142,6 @@ extension MsgpackReader {
 }
 
 extension GrepvineChange.Kind {
-    fileprivate var wireCode: UInt8 {
-        switch self {
-        case .set: 0
-        case .delete: 1
-        case .expire: 2
-        }
-    }
-
-    fileprivate init?(wireCode: UInt8) {
-        switch wireCode {
-        case 0: self = .set
-        case 1: self = .delete
-        case 2: self = .expire
-        default: return nil
-        }
-    }
+    /// The kinds, each at the index that is its wire code.
+    fileprivate static let wireOrder: [Self] = [.set, .delete, .expire]
 }

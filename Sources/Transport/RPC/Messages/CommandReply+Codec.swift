@@ -66,11 +66,7 @@ extension MsgpackReader {
     /// The maximum nesting depth of a reply.
     private static let maxReplyDepth = 8
 
-    package mutating func readCommandReply() throws(MsgpackError) -> CommandReply {
-        try readCommandReply(depth: 0)
-    }
-
-    private mutating func readCommandReply(depth: Int) throws(MsgpackError) -> CommandReply {
+    mutating func readCommandReply(depth: Int = 0) throws(MsgpackError) -> CommandReply {
         try enterArray(2)
         guard depth < Self.maxReplyDepth, let tag = ReplyTag(rawValue: try readUInt8()) else {
             throw .invalid("a command reply")
@@ -86,9 +82,7 @@ extension MsgpackReader {
         case .bytes: return .bytes(try readBytes())
         case .error:
             try enterArray(2)
-            guard let code = CommandReply.ErrorCode(rawValue: try readUInt8()) else {
-                throw .invalid("an error code")
-            }
+            let code: CommandReply.ErrorCode = try readCase("an error code")
             return .error(try readString(), code)
         case .status: return .status(try readString())
         case .double: return .double(Double(bitPattern: try readUInt()))

@@ -159,26 +159,19 @@ extension MsgpackReader {
         case .bound(let age, let time):
             (query[keyPath: age], query[keyPath: time]) = try readBound()
         case .switches: try readSwitches(into: &query)
-        case .output: query.output = try readMode("a grep output mode")
-        case .binary: query.binary = try readMode("a mode for binary documents")
+        case .output: query.output = try readCase("a grep output mode")
+        case .binary: query.binary = try readCase("a mode for binary documents")
         case .keyPrefix: query.keyPrefix = try readKeyPrefix()
         case .contentType:
             if try readNilIfPresent() { return }
             query.filter.contentType = GrepvineContentType(rawValue: try readUInt8())
         case .atLeast: query.atLeast = try readSeen()
         case .consistency: query.consistency = try readBool() ? .quorum : .one
-        case .order: query.order = try readMode("an order of hits")
+        case .order: query.order = try readCase("an order of hits")
         case .grouping: query.grouping = try readGrouping()
         case .partitions:
             if try !readNilIfPresent() { query.partitions = PartitionSet(try readPartitions()) }
         }
-    }
-
-    private mutating func readMode<Mode: RawRepresentable<UInt8>>(_ expected: String)
-        throws(MsgpackError) -> Mode
-    {
-        guard let mode = Mode(rawValue: try readUInt8()) else { throw .invalid(expected) }
-        return mode
     }
 
     private mutating func readGrouping() throws(MsgpackError) -> GrepGrouping? {

@@ -164,9 +164,7 @@ extension HandshakeHello: MsgpackMessage {
         let lowest = try reader.readUInt16()
         let highest = try reader.readUInt16()
         guard lowest <= highest else { throw .invalid("a range of protocol versions") }
-        guard let role = Role(rawValue: try reader.readUInt8()) else {
-            throw .invalid("a client or node role")
-        }
+        let role: Role = try reader.readCase("a client or node role")
         var hello = HandshakeHello(
             protocols: lowest...highest, role: role, cluster: try reader.readString(),
             clusterID: try reader.readOptionalNodeID(),

@@ -68,7 +68,7 @@ extension MsgpackWriter {
         write(failure.message)
         write(failure.isDefinite)
         write(failure.version)
-        if let epoch = failure.epoch { write(epoch) } else { writeNil() }
+        write(optional: failure.epoch)
     }
 
     private mutating func writePair(_ first: UInt64, _ second: UInt64) {
@@ -166,6 +166,14 @@ extension MsgpackReader {
         return number
     }
 
+    /// Reads the number of an enum's case. `expected` describes the enum in the error.
+    mutating func readCase<Case: RawRepresentable<UInt8>>(_ expected: String)
+        throws(MsgpackError) -> Case
+    {
+        guard let value = Case(rawValue: try readUInt8()) else { throw .invalid(expected) }
+        return value
+    }
+
     /// The upper bound of a count in a message.
     package static var maxCount: Int { ByteReader.maxCount }
 
@@ -187,7 +195,7 @@ extension MsgpackReader {
         let message = try readString()
         let isDefinite = try readBool()
         let version = try readOptionalVersion()
-        let epoch = try readNilIfPresent() ? nil : try readUInt()
+        let epoch = try readOptionalUInt()
         return GrepvineFailure(
             code, message, isDefinite: isDefinite, version: version, epoch: epoch)
     }

@@ -66,13 +66,6 @@ extension MsgpackReader {
             id: try readNodeID(), name: try readString(), address: try readAddress(),
             respPort: try readUInt16(), httpPort: try readUInt16(), bootEpoch: try readUInt(),
             zone: try readString(), host: try readString(), weight: try readUInt16(),
-            state: try readMemberState())
-    }
-
-    private mutating func readMemberState() throws(MsgpackError) -> Member.State {
-        guard let state = Member.State(rawValue: try readUInt8()) else {
-            throw .invalid("a member state")
-        }
-        return state
+            state: try readCase("a member state"))
     }
 }
