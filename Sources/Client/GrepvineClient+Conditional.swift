@@ -40,7 +40,7 @@ extension GrepvineClient {
         let command = try AtomicCommand.set(
             value.grepvineBytes, contentType ?? Value.grepvineContentType, expiration)
         return try await observe(.set) {
-            try await write(command, to: key.grepvineKey, if: condition.exact, timeout)
+            try await write(command, to: key.grepvineKey, if: condition, timeout)
         }
     }
 
@@ -58,7 +58,7 @@ extension GrepvineClient {
         timeout: Duration? = nil
     ) async throws -> GrepvineVersion? {
         try await observe(.delete) {
-            try await write(AtomicCommand("del"), to: key.grepvineKey, if: condition.exact, timeout)
+            try await write(AtomicCommand("del"), to: key.grepvineKey, if: condition, timeout)
         }
     }
 
@@ -109,7 +109,9 @@ extension GrepvineClient {
                 let command =
                     try value.map { try AtomicCommand.set($0, type, expiration) }
                     ?? AtomicCommand("del")
-                if let version = try await write(command, to: key.grepvineKey, over: entry, timeout)
+                let unchanged = entry.map { GrepvineCondition.version($0.version) } ?? .absent
+                if let version = try await write(
+                    command, to: key.grepvineKey, if: unchanged, timeout)
                 {
                     return version
                 }
@@ -121,22 +123,13 @@ extension GrepvineClient {
         }
     }
 
-    /// Runs `command` if the key has not changed since `entry` was read.
-    private func write(
-        _ command: AtomicCommand, to key: GrepvineKey, over entry: GrepvineEntry?,
-        _ timeout: Duration?
-    ) async throws -> GrepvineVersion? {
-        let condition = entry.map { GrepvineCondition.version($0.version) } ?? .absent
-        return try await write(command, to: key, if: condition.exact, timeout)
-    }
-
     /// Runs `command` if the condition holds. Returns the version that it left, or else nil.
     private func write(
-        _ command: AtomicCommand, to key: GrepvineKey, if condition: AtomicCommand.Condition,
+        _ command: AtomicCommand, to key: GrepvineKey, if condition: GrepvineCondition,
         _ timeout: Duration?
     ) async throws -> GrepvineVersion? {
         let (reply, version) = try await execute(
-            AtomicCommand(batching: [command], if: condition), on: key, timeout)
+            AtomicCommand(batching: [command], if: condition.exact), on: key, timeout)
         if reply == .null { return nil }
         try reply.lastOfBatch()
         return version

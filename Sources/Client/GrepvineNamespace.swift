@@ -176,7 +176,7 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
         client.grep(confined(query), after: cursor, timeout: timeout)
     }
 
-    private func confined(_ query: GrepQuery) -> GrepQuery {
+    func confined(_ query: GrepQuery) -> GrepQuery {
         var query = query
         query.keyPrefix = prefix.utf8 + query.keyPrefix
         return query

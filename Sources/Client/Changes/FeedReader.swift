@@ -84,7 +84,6 @@ package final class FeedReader {
 
     private func open() async throws -> PendingCall.Reply {
         let configuration = client.configuration
-        try query.grep?.checkLimits()
         query.start = progress.beginStream()
         node = nil
         let first = configuration.inProcessNode == nil ? nil : configuration.seeds.first

@@ -79,9 +79,7 @@ extension GrepvineNamespace {
         _ query: GrepQuery, from start: GrepvineFeedStart = .existing,
         retryFor: Duration = .seconds(60)
     ) -> GrepvineFeed<GrepHit> {
-        var query = query
-        query.keyPrefix = prefix.utf8 + query.keyPrefix
-        return client.follow(query, from: start, retryFor: retryFor)
+        client.follow(confined(query), from: start, retryFor: retryFor)
     }
 
     /// Decodes the value of a change. Returns nil for a delete or an expiry.

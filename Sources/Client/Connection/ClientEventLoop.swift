@@ -97,11 +97,7 @@ final class ClientEventLoop: @unchecked Sendable {
         self.tls = tls
         self.nearCache = nearCache
         self.configuration = configuration
-        if case .direct = configuration.routing {
-            routesDirectly = true
-        } else {
-            routesDirectly = false
-        }
+        routesDirectly = configuration.routing == .direct
         decoder = FrameDecoder(limit: configuration.maxFrame)
         wakeup = try Wakeup()
         poller = try Poller()

@@ -556,6 +556,6 @@ extension ClientEventLoop {
         for link in Array(links.values) { removeIfUnused(link) }
         // A client whose only node has left needs another one to tell it of later changes.
         guard hasOutsideConnection else { return }
-        for link in memberLinks where link.state == .idle && link.retryAt <= now { connect(link) }
+        connectIdle(memberLinks)
     }
 }

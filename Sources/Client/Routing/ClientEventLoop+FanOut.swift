@@ -52,7 +52,7 @@ extension ClientEventLoop {
     }
 
     /// Starts connecting to disconnected owners, for later calls.
-    private func connectIdle(_ links: [NodeLink]) {
+    func connectIdle(_ links: [NodeLink]) {
         for link in links where link.state == .idle && link.retryAt <= now { connect(link) }
     }
 
