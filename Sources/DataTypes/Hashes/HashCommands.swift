@@ -165,18 +165,27 @@ extension AtomicCommand {
         }
     }
 
+    /// `HEXPIRE key TIME [NX | XX | GT | LT] FIELDS NUMFIELDS FIELD…` and its variants.
     static let hashExpireCommands: [CommandDefinition] = [
         ("hexpire", "EX", "a time to live in seconds"),
         ("hpexpire", "PX", "a time to live in milliseconds"),
         ("hexpireat", "EXAT", "a Unix time in seconds"),
         ("hpexpireat", "PXAT", "a Unix time in milliseconds"),
-    ].map { name, unit, time in
+    ].map { name, unit, meaning in
         .writes(
-            name, -6, "hash", "Sets the expiry of hash fields as \(time).",
+            name, -6, "hash", "Sets the expiry of hash fields as \(meaning).",
             traits: [.fast, .mayRemove], access: .write
         ) {
             (value, arguments, context) throws(CommandFailure) in
-            try expireFields(&value, arguments, unit, context)
+            let time = try fieldExpiry(unit, arguments, at: 1, context)
+            let condition = try arguments.option(2)
+            let hasCondition = ["NX", "XX", "GT", "LT"].contains(condition)
+            let names = try fieldArguments(arguments, hasCondition ? 3 : 2)
+            return try changeExpiry(of: names, in: &value, context) { expiry in
+                guard ExpiryArgument.allows(condition, time, replacing: expiry) else { return 0 }
+                expiry = time
+                return time <= context.now ? 2 : 1
+            }
         }
     }
 
@@ -228,29 +237,5 @@ extension AtomicCommand {
             try hash.set(changed)
         }
         return .array(replies)
-    }
-
-    /// Implements `HEXPIRE key TIME [NX | XX | GT | LT] FIELDS NUMFIELDS FIELD…` and its variants.
-    private static func expireFields(
-        _ value: inout StoredValue?, _ arguments: CommandArguments, _ unit: String,
-        _ context: Context
-    ) throws(CommandFailure) -> CommandReply {
-        let time = try fieldExpiry(unit, arguments, at: 1, context)
-        let condition = try arguments.option(2)
-        let hasCondition = ["NX", "XX", "GT", "LT"].contains(condition)
-        let names = try fieldArguments(arguments, hasCondition ? 3 : 2)
-        return try changeExpiry(of: names, in: &value, context) { expiry in
-            let isConditionMet =
-                switch condition {
-                case "NX": expiry == nil
-                case "XX": expiry != nil
-                case "GT": expiry.map { time > $0 } ?? false
-                case "LT": expiry.map { time < $0 } ?? true
-                default: true
-                }
-            guard isConditionMet else { return 0 }
-            expiry = time
-            return time <= context.now ? 2 : 1
-        }
     }
 }

@@ -84,11 +84,8 @@ extension AtomicCommand {
     static func fieldExpiry(
         _ unit: String, _ arguments: CommandArguments, at index: Int, _ context: Context
     ) throws(CommandFailure) -> GrepvineTime {
-        let number = try arguments.integer(index)
-        guard number >= 0, let time = ExpiryArgument.time(unit, number, context.now) else {
-            throw CommandFailure(text: "ERR invalid expire time in '\(arguments.name)' command")
-        }
-        return time
+        try ExpiryArgument.time(
+            unit, arguments.integer(index), context.now, command: arguments.name, minimum: 0)
     }
 
     /// Returns the arguments after `FIELDS NUMFIELDS` at index `start`, and checks that their

@@ -2,25 +2,39 @@ import GrepvineDistCore
 
 /// Converts the EX, PX, EXAT and PXAT arguments of a command to an expiry time.
 enum ExpiryArgument {
-    /// Returns the expiry time for a number of seconds or milliseconds. Throws if the number is not
-    /// positive or the time overflows.
+    /// Returns the expiry time for a number of seconds or milliseconds. Throws if the number is
+    /// below `minimum` or the time overflows.
     static func time(
-        _ unit: String, _ number: Int64, _ now: GrepvineTime, command: String
+        _ unit: String, _ number: Int64, _ now: GrepvineTime, command: String, minimum: Int64 = 1
     ) throws(CommandFailure) -> GrepvineTime {
-        guard number > 0, let time = time(unit, number, now) else {
+        guard number >= minimum, let time = time(unit, number, now) else {
             throw CommandFailure(text: "ERR invalid expire time in '\(command)' command")
         }
         return time
     }
 
     /// Returns the expiry time, or nil if it overflows.
-    static func time(_ unit: String, _ number: Int64, _ now: GrepvineTime) -> GrepvineTime? {
+    private static func time(_ unit: String, _ number: Int64, _ now: GrepvineTime) -> GrepvineTime?
+    {
         let isSeconds = unit == "EX" || unit == "EXAT"
         let (span, overflow) = number.multipliedReportingOverflow(by: isSeconds ? 1000 : 1)
         guard !overflow else { return nil }
         if unit == "EXAT" || unit == "PXAT" { return GrepvineTime(milliseconds: max(1, span)) }
         let (time, carried) = now.milliseconds.addingReportingOverflow(span)
         return carried ? nil : GrepvineTime(milliseconds: max(1, time))
+    }
+
+    /// Whether the option NX, XX, GT or LT lets `time` replace the expiry `old`. For GT and LT, no
+    /// expiry counts as an infinite time to live.
+    static func allows(_ option: String, _ time: GrepvineTime, replacing old: GrepvineTime?) -> Bool
+    {
+        switch option {
+        case "NX": old == nil
+        case "XX": old != nil
+        case "GT": old.map { time > $0 } ?? false
+        case "LT": old.map { time < $0 } ?? true
+        default: true
+        }
     }
 }
 
@@ -40,95 +54,69 @@ extension AtomicCommand {
             value?.expiry = nil
             return .flag(true)
         },
-        .reads(
-            "ttl", 2, "generic", "Returns a key's time to live in seconds.", traits: .fast,
-            route: .ttl(milliseconds: false)
-        ) {
-            (value, _, context) throws(CommandFailure) in
-            timeToLive(of: value, context.now) { $0.roundedToSeconds }
-        },
-        .reads(
-            "pttl", 2, "generic", "Returns a key's time to live in milliseconds.", traits: .fast,
-            route: .ttl(milliseconds: true)
-        ) {
-            (value, _, context) throws(CommandFailure) in timeToLive(of: value, context.now) { $0 }
-        },
-        .reads(
-            "expiretime", 2, "generic", "Returns a key's expiry as a Unix time in seconds.",
-            traits: .fast, route: .expiryTime(milliseconds: false)
-        ) {
-            (value, _, _) throws(CommandFailure) in
-            timeToLive(of: value, GrepvineTime(milliseconds: 0)) { $0.roundedToSeconds }
-        },
-        .reads(
-            "pexpiretime", 2, "generic", "Returns a key's expiry as a Unix time in milliseconds.",
-            traits: .fast, route: .expiryTime(milliseconds: true)
-        ) {
-            (value, _, _) throws(CommandFailure) in
-            timeToLive(of: value, GrepvineTime(milliseconds: 0)) { $0 }
-        },
+        readExpiry("ttl", "Returns a key's time to live in seconds.", .ttl(milliseconds: false)),
+        readExpiry(
+            "pttl", "Returns a key's time to live in milliseconds.", .ttl(milliseconds: true)),
+        readExpiry(
+            "expiretime", "Returns a key's expiry as a Unix time in seconds.",
+            .expiryTime(milliseconds: false)),
+        readExpiry(
+            "pexpiretime", "Returns a key's expiry as a Unix time in milliseconds.",
+            .expiryTime(milliseconds: true)),
         .writes(
             "getex", -2, "string",
             "Returns the string value of a key and optionally sets or removes its expiry.",
             traits: [.fast, .removes, .returnsValue, .readsBack], getAndExpire),
     ]
 
-    /// Returns the time from `now` until the key expires, −2 if the key does not exist, or −1 if it
+    /// Defines TTL or one of its variants, which reply −2 if the key does not exist, and −1 if it
     /// has no expiry.
-    private static func timeToLive(
-        of value: StoredValue?, _ now: GrepvineTime, in unit: (Int64) -> Int64
-    ) -> CommandReply {
-        guard let value else { return .integer(-2) }
-        guard let expiry = value.expiry else { return .integer(-1) }
-        return .integer(unit(max(0, (expiry - now).wholeMilliseconds)))
+    private static func readExpiry(
+        _ name: String, _ summary: String, _ route: CommandDefinition.Route
+    ) -> CommandDefinition {
+        let isAbsolute = if case .expiryTime = route { true } else { false }
+        let isInSeconds =
+            route == .ttl(milliseconds: false) || route == .expiryTime(milliseconds: false)
+        return .reads(name, 2, "generic", summary, traits: .fast, route: route) {
+            (value, _, context) throws(CommandFailure) in
+            guard let value else { return .integer(-2) }
+            guard let expiry = value.expiry else { return .integer(-1) }
+            let origin = isAbsolute ? GrepvineTime(milliseconds: 0) : context.now
+            let time = max(0, (expiry - origin).wholeMilliseconds)
+            return .integer(isInSeconds ? time.roundedToSeconds : time)
+        }
     }
 
+    /// Defines `EXPIRE key TIME [NX | XX | GT | LT]` or one of its variants.
     private static func expire(_ name: String, _ unit: String, _ summary: String)
         -> CommandDefinition
     {
         .writes(name, -3, "generic", summary, traits: [.fast, .removes], access: .write) {
             (value, arguments, context) throws(CommandFailure) in
-            try expire(&value, arguments, unit, context)
-        }
-    }
-
-    /// Implements `EXPIRE key TIME [NX | XX | GT | LT]` and its variants.
-    private static func expire(
-        _ value: inout StoredValue?, _ arguments: CommandArguments, _ unit: String,
-        _ context: Context
-    ) throws(CommandFailure) -> CommandReply {
-        let number = try arguments.integer(1)
-        guard let time = ExpiryArgument.time(unit, number, context.now) else {
-            throw CommandFailure(text: "ERR invalid expire time in '\(arguments.name)' command")
-        }
-        var options: Set<String> = []
-        for index in 2..<max(2, arguments.count) {
-            let option = try arguments.option(index)
-            guard ["NX", "XX", "GT", "LT"].contains(option) else {
-                throw CommandFailure(text: "ERR Unsupported option \(option)")
+            let time = try ExpiryArgument.time(
+                unit, arguments.integer(1), context.now, command: arguments.name, minimum: .min)
+            var options: Set<String> = []
+            for index in 2..<max(2, arguments.count) {
+                let option = try arguments.option(index)
+                guard ["NX", "XX", "GT", "LT"].contains(option) else {
+                    throw CommandFailure(text: "ERR Unsupported option \(option)")
+                }
+                options.insert(option)
             }
-            options.insert(option)
-        }
-        if options.contains("NX"), options.count > 1 {
-            throw CommandFailure(
-                text: "ERR NX and XX, GT or LT options at the same time are not compatible")
-        }
-        if options.contains("GT"), options.contains("LT") {
-            throw CommandFailure(text: "ERR GT and LT options at the same time are not compatible")
-        }
-        guard let stored = value else { return .flag(false) }
-        // For GT and LT, a key without an expiry has an infinite time to live.
-        let isConditionMet = options.allSatisfy { option in
-            switch option {
-            case "NX": stored.expiry == nil
-            case "XX": stored.expiry != nil
-            case "GT": stored.expiry.map { time > $0 } ?? false
-            default: stored.expiry.map { time < $0 } ?? true
+            if options.contains("NX"), options.count > 1 {
+                throw CommandFailure(
+                    text: "ERR NX and XX, GT or LT options at the same time are not compatible")
             }
+            if options.contains("GT"), options.contains("LT") {
+                throw CommandFailure(
+                    text: "ERR GT and LT options at the same time are not compatible")
+            }
+            guard let stored = value,
+                options.allSatisfy({ ExpiryArgument.allows($0, time, replacing: stored.expiry) })
+            else { return .flag(false) }
+            if time <= context.now { value = nil } else { value?.expiry = time }
+            return .flag(true)
         }
-        guard isConditionMet else { return .flag(false) }
-        if time <= context.now { value = nil } else { value?.expiry = time }
-        return .flag(true)
     }
 
     /// Implements `GETEX key [PERSIST | (EX | PX | EXAT | PXAT) TIME]`.
