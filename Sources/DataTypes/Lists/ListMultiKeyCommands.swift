@@ -6,32 +6,19 @@ extension TransactionContext {
         .multiKey(
             "rpoplpush", 3, (1, 2, 1), "list",
             "Moves the last element of a list to the head of another list.",
-            access: (.readWrite, .write)
-        ) {
-            (transaction, arguments) throws(CommandFailure) in
-            try moveElement(&transaction, from: arguments[1], "rpop", to: arguments[2], "lpush")
-        },
+            access: (.readWrite, .write), moveElement(takesSides: false)),
         .multiKey(
             "lmove", 5, (1, 2, 1), "list",
             "Pops an element from one end of a list and pushes it onto another list.",
-            access: (.readWrite, .write)
-        ) { (transaction, arguments) throws(CommandFailure) in
-            try moveElement(&transaction, arguments)
-        },
+            access: (.readWrite, .write), moveElement(takesSides: true)),
         .multiKey(
             "brpoplpush", 4, (1, 2, 1), "list",
             "Like RPOPLPUSH, but blocks until an element is available.", blocking: .lastArgument,
-            traits: .waitsForFirstKey, access: (.readWrite, .write)
-        ) {
-            (transaction, arguments) throws(CommandFailure) in
-            try moveElement(&transaction, from: arguments[1], "rpop", to: arguments[2], "lpush")
-        },
+            traits: .waitsForFirstKey, access: (.readWrite, .write), moveElement(takesSides: false)),
         .multiKey(
             "blmove", 6, (1, 2, 1), "list", "Like LMOVE, but blocks until an element is available.",
-            blocking: .lastArgument, traits: .waitsForFirstKey, access: (.readWrite, .write)
-        ) { (transaction, arguments) throws(CommandFailure) in
-            try moveElement(&transaction, arguments)
-        },
+            blocking: .lastArgument, traits: .waitsForFirstKey, access: (.readWrite, .write),
+            moveElement(takesSides: true)),
         blockingPop(
             "blpop", "lpop", "list",
             "Pops the first element of the first non-empty list, blocking until there is one."),
@@ -69,29 +56,25 @@ extension TransactionContext {
         }
     }
 
-    private static func moveElement(
-        _ transaction: inout TransactionContext, _ arguments: CommandArguments
-    ) throws(CommandFailure) -> CommandReply {
-        let sides = [try arguments.option(3), try arguments.option(4)]
-        guard sides.allSatisfy({ $0 == "LEFT" || $0 == "RIGHT" }) else { throw .syntax }
-        return try moveElement(
-            &transaction, from: arguments[1], sides[0] == "LEFT" ? "lpop" : "rpop",
-            to: arguments[2],
-            sides[1] == "LEFT" ? "lpush" : "rpush")
-    }
-
-    private static func moveElement(
-        _ transaction: inout TransactionContext, from source: [UInt8], _ pop: String,
-        to target: [UInt8],
-        _ push: String
-    ) throws(CommandFailure) -> CommandReply {
-        // Check that both keys are lists before modifying either.
-        guard let kind = try transaction.kind(of: source) else { return .null }
-        let lists = [kind, try transaction.kind(of: target) ?? kind]
-        guard lists.allSatisfy({ $0 == GrepvineContentType.list.kind }) else { throw .wrongType }
-        let reply = transaction.perform([Array(pop.utf8), source])
-        guard case .bytes(let element) = reply else { return reply }
-        try transaction.add(moved: element, to: target, with: push)
-        return reply
+    private static func moveElement(takesSides: Bool) -> Handler {
+        { (transaction, arguments) throws(CommandFailure) in
+            let sides =
+                takesSides
+                ? [try arguments.option(3), try arguments.option(4)] : ["RIGHT", "LEFT"]
+            guard sides.allSatisfy({ $0 == "LEFT" || $0 == "RIGHT" }) else { throw .syntax }
+            let (source, target) = (try arguments[1], try arguments[2])
+            let pop = sides[0] == "LEFT" ? "lpop" : "rpop"
+            let push = sides[1] == "LEFT" ? "lpush" : "rpush"
+            // Check that both keys are lists before modifying either.
+            guard let kind = try transaction.kind(of: source) else { return .null }
+            let lists = [kind, try transaction.kind(of: target) ?? kind]
+            guard lists.allSatisfy({ $0 == GrepvineContentType.list.kind }) else {
+                throw .wrongType
+            }
+            let reply = transaction.perform([Array(pop.utf8), source])
+            guard case .bytes(let element) = reply else { return reply }
+            try transaction.add(moved: element, to: target, with: push)
+            return reply
+        }
     }
 }

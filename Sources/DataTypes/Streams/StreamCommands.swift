@@ -85,20 +85,11 @@ extension AtomicCommand {
         },
         .reads(
             "xrange", -4, "stream", "Returns the stream entries in a range of IDs.",
-            elements: .idRange
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try entries(
-                value, arguments, first: try arguments[1], last: try arguments[2], reversed: false)
-        },
+            elements: .idRange, entries(reversed: false)),
         .reads(
             "xrevrange", -4, "stream",
-            "Returns the stream entries in a range of IDs, newest first.", elements: .idRange
-        ) {
-            (value, arguments, _) throws(CommandFailure) in
-            try entries(
-                value, arguments, first: try arguments[2], last: try arguments[1], reversed: true)
-        },
+            "Returns the stream entries in a range of IDs, newest first.", elements: .idRange,
+            entries(reversed: true)),
     ]
 
     static let invalidEntryID = CommandFailure(
@@ -247,19 +238,20 @@ extension AtomicCommand {
         return limit == 0 ? .max : limit
     }
 
-    private static func entries(
-        _ value: StoredValue?, _ arguments: CommandArguments, first: [UInt8], last: [UInt8],
-        reversed: Bool
-    ) throws(CommandFailure) -> CommandReply {
-        let range = try StreamIDRange(first, last)
-        var limit = Int.max
-        if arguments.count > 3 {
-            guard arguments.count == 5, try arguments.option(3) == "COUNT" else { throw .syntax }
-            limit = max(0, try arguments.count(4))
+    private static func entries(reversed: Bool) -> Handler {
+        { (value, arguments, _) throws(CommandFailure) in
+            let range = try StreamIDRange(arguments[reversed ? 2 : 1], arguments[reversed ? 1 : 2])
+            var limit = Int.max
+            if arguments.count > 3 {
+                guard arguments.count == 5, try arguments.option(3) == "COUNT" else {
+                    throw .syntax
+                }
+                limit = max(0, try arguments.count(4))
+            }
+            let found = try StreamValue(value).entries(
+                from: range.first, through: range.last, limit: limit, reversed: reversed)
+            return .array(found.map(\.reply))
         }
-        let found = try StreamValue(value).entries(
-            from: range.first, through: range.last, limit: limit, reversed: reversed)
-        return .array(found.map(\.reply))
     }
 }
 

@@ -47,19 +47,11 @@ extension AtomicCommand {
         },
         .writes(
             "setex", 4, "string", "Sets the string value of a key with a time to live in seconds.",
-            access: .write, route: .setWithTTL(milliseconds: false)
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try set(&value, arguments, unit: "EX", context)
-        },
+            access: .write, route: .setWithTTL(milliseconds: false), set(unit: "EX")),
         .writes(
             "psetex", 4, "string",
             "Sets the string value of a key with a time to live in milliseconds.", access: .write,
-            route: .setWithTTL(milliseconds: true)
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            try set(&value, arguments, unit: "PX", context)
-        },
+            route: .setWithTTL(milliseconds: true), set(unit: "PX")),
         .writes(
             "getset", 3, "string", "Sets the string value of a key and returns the previous value.",
             traits: [.fast, .returnsValue, .readsBack]
@@ -156,13 +148,13 @@ extension AtomicCommand {
         return .flag(value != nil)
     }
 
-    private static func set(
-        _ value: inout StoredValue?, _ arguments: CommandArguments, unit: String, _ context: Context
-    ) throws(CommandFailure) -> CommandReply {
-        let expiry = try ExpiryArgument.time(
-            unit, try arguments.integer(1), context.now, command: arguments.name)
-        value = StoredValue(try arguments[2], expiry: expiry)
-        return .ok
+    private static func set(unit: String) -> Handler {
+        { (value, arguments, context) throws(CommandFailure) in
+            let expiry = try ExpiryArgument.time(
+                unit, try arguments.integer(1), context.now, command: arguments.name)
+            value = StoredValue(try arguments[2], expiry: expiry)
+            return .ok
+        }
     }
 
     /// Implements `SET key VALUE [NX | XX | IFEQ VALUE] [GET] [KEEPTTL | (EX | PX | EXAT | PXAT)
