@@ -369,7 +369,8 @@ extension RedisDump {
         if kind.includes(.streamWithCounters) {
             // The first ID is implied by the entries.
             guard id() != nil, let deleted = id(), let added = number() else { return nil }
-            stream.set(added: Int64(clamping: added), deleted: deleted)
+            stream.setAddedCount(Int64(clamping: added))
+            stream.maxDeletedID = deleted
         }
         guard let groups = length() else { return nil }
         var (names, size) = (Set<[UInt8]>(), stream.lines.count)

@@ -11,8 +11,7 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
             let name = try arguments[1]
-            var acknowledged: [StreamID] = []
-            for argument in arguments.rest(2) { acknowledged.append(try entryID(argument)) }
+            let acknowledged = try arguments.rest(2).map(entryID)
             guard let position = stream.groups.firstIndex(where: { $0.name == name }) else {
                 return .count(0)
             }

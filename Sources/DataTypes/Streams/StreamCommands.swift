@@ -12,8 +12,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
-            var ids: [StreamID] = []
-            for argument in arguments.rest(1) { ids.append(try entryID(argument)) }
+            let ids = try arguments.rest(1).map(entryID)
             try stream.prepare(ids)
             var count = 0
             for idArgument in ids where try stream.delete(idArgument) { count += 1 }
@@ -62,7 +61,7 @@ extension AtomicCommand {
                             text: "ERR The entries_added specified in XSETID is smaller than the"
                                 + " target stream length")
                     }
-                    stream.set(added: count, deleted: nil)
+                    stream.setAddedCount(count)
                 case "MAXDELETEDID":
                     let deleted = try entryID(arguments[index + 1])
                     guard deleted <= id else {
@@ -70,7 +69,7 @@ extension AtomicCommand {
                             text: "ERR The ID specified in XSETID is smaller than the provided"
                                 + " max_deleted_entry_id")
                     }
-                    stream.set(added: nil, deleted: deleted)
+                    stream.maxDeletedID = deleted
                 default: throw .syntax
                 }
             }
@@ -186,7 +185,7 @@ extension AtomicCommand {
         private var maxLength = Int.max
         private var minID: StreamID?
         /// The maximum number of entries to remove.
-        private let limit: Int
+        private var limit = Int.max
 
         /// Parses the option at `index` and advances `index` past it. Returns nil if there is none.
         init?(_ arguments: CommandArguments, at index: inout Int) throws(CommandFailure) {
@@ -204,7 +203,19 @@ extension AtomicCommand {
                 throw CommandFailure(text: "ERR The MAXLEN argument must be >= 0.")
             }
             index += 1
-            limit = try trimLimit(arguments, &index, isApproximate: modifier == "~")
+            guard index + 1 < arguments.count, try arguments.option(index) == "LIMIT" else {
+                return
+            }
+            let count = try arguments.count(index + 1)
+            guard count >= 0 else {
+                throw CommandFailure(text: "ERR The LIMIT argument must be >= 0.")
+            }
+            guard modifier == "~" else {
+                throw CommandFailure(
+                    text: "ERR syntax error, LIMIT cannot be used without the special ~ option")
+            }
+            index += 2
+            if count > 0 { limit = count }
         }
 
         /// Returns the number of entries to keep, once any new entry has been added.
@@ -218,24 +229,6 @@ extension AtomicCommand {
             }
             return count - min(surplus, limit)
         }
-    }
-
-    /// Parses the LIMIT option at `index`, if there is one, and advances `index` past it. Returns
-    /// the maximum number of entries to remove.
-    private static func trimLimit(
-        _ arguments: CommandArguments, _ index: inout Int, isApproximate: Bool
-    ) throws(CommandFailure) -> Int {
-        guard index + 1 < arguments.count, try arguments.option(index) == "LIMIT" else {
-            return .max
-        }
-        let limit = try arguments.count(index + 1)
-        guard limit >= 0 else { throw CommandFailure(text: "ERR The LIMIT argument must be >= 0.") }
-        guard isApproximate else {
-            throw CommandFailure(
-                text: "ERR syntax error, LIMIT cannot be used without the special ~ option")
-        }
-        index += 2
-        return limit == 0 ? .max : limit
     }
 
     private static func entries(reversed: Bool) -> Handler {

@@ -106,38 +106,35 @@ extension TransactionContext {
             var value = try transaction.parsed(key)
             var stream = try StreamValue(value)
             let position = try AtomicCommand.groupIndex(group, of: stream, arguments.name)
-            guard name == [UInt8(ascii: ">")] else {
+            let hasChanged: Bool
+            if name != [UInt8(ascii: ">")] {
                 // An explicit ID reads the consumer's own pending entries again.
                 let entries = try redeliver(
                     after: try AtomicCommand.entryID(name), limit: options.limit, to: consumer,
                     inGroup: position, of: &stream, at: now)
-                if stream.groups[position].markSeen(consumer, at: now, every: 10_000)
+                hasChanged =
+                    stream.groups[position].markSeen(consumer, at: now, every: 10_000)
                     || !entries.isEmpty
-                {
-                    stream.store(in: &value)
-                    try transaction.set(key, to: value)
-                }
                 replies += [.bytes(key), .array(entries)]
-                continue
-            }
-            let found = try stream.entries(
-                after: stream.groups[position].lastDeliveredID, limit: options.limit)
-            guard let last = found.last else {
-                // Update the seen time even without new entries, so that a polling consumer does
-                // not look dead.
-                if stream.groups[position].markSeen(consumer, at: now, every: 10_000) {
-                    stream.store(in: &value)
-                    try transaction.set(key, to: value)
+            } else {
+                let found = try stream.entries(
+                    after: stream.groups[position].lastDeliveredID, limit: options.limit)
+                if let last = found.last {
+                    replies += [.bytes(key), .array(found.map(\.reply))]
+                    stream.groups[position].lastDeliveredID = last.id
+                    stream.groups[position].markSeen(consumer, at: now)
+                    if !options.isNoAck {
+                        let delivered = found.map { PendingEntry($0.id, to: consumer, at: now) }
+                        try stream.updatePending(inGroup: position, adding: delivered)
+                    }
+                    hasChanged = true
+                } else {
+                    // Update the seen time even without new entries, so that a polling consumer
+                    // does not look dead.
+                    hasChanged = stream.groups[position].markSeen(consumer, at: now, every: 10_000)
                 }
-                continue
             }
-            replies += [.bytes(key), .array(found.map(\.reply))]
-            stream.groups[position].lastDeliveredID = last.id
-            stream.groups[position].markSeen(consumer, at: now)
-            if !options.isNoAck {
-                let delivered = found.map { PendingEntry($0.id, to: consumer, at: now) }
-                try stream.updatePending(inGroup: position, adding: delivered)
-            }
+            guard hasChanged else { continue }
             stream.store(in: &value)
             try transaction.set(key, to: value)
         }
@@ -316,9 +313,8 @@ extension TransactionContext {
             limit = try arguments.count(5)
         }
         if limit <= 0 { limit = .max }
-        var groups: [CommandReply] = []
-        for position in stream.groups.indices {
-            groups.append(try describe(groupAt: position, of: stream, limit: limit))
+        let groups = try stream.groups.indices.map { position throws(CommandFailure) in
+            try describe(groupAt: position, of: stream, limit: limit)
         }
         return fields + [
             .text("entries"), .array(try stream.entries(limit: limit).map(\.reply)),

@@ -474,10 +474,9 @@ extension StreamValue {
         return true
     }
 
-    /// Applies the ENTRIESADDED and MAXDELETEDID options of XSETID. A nil argument changes nothing.
-    mutating func set(added: Int64?, deleted: StreamID?) {
-        if let added { removedCount = Self.clamped(added - Int64(count)) }
-        if let deleted { self.maxDeletedID = deleted }
+    /// Sets the number of entries ever added, as the ENTRIESADDED option of XSETID does.
+    mutating func setAddedCount(_ added: Int64) {
+        removedCount = Self.clamped(added - Int64(count))
     }
 
     // MARK: Chunking
