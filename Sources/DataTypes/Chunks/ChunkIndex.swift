@@ -173,14 +173,6 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
         }
     }
 
-    func elements(
-        _ ranks: Range<Int>, _ cache: ChunkCache?, maxLoadSize: Int
-    ) throws(CommandFailure) -> [CollectionElement] {
-        var found: [CollectionElement] = []
-        try read(ranks, cache, maxLoadSize: maxLoadSize) { Codec.decode($0, into: &found) }
-        return found
-    }
-
     /// Returns the elements with the given ranks, which may be repeated.
     func elements(at ranks: [Int], _ cache: ChunkCache?) throws(CommandFailure)
         -> [CollectionElement]

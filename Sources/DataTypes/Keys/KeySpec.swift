@@ -62,9 +62,10 @@ package enum MovableKeys: Hashable, Sendable {
             }
             return position + 1..<position + 1 + min(Int(clamping: keys), count - position - 1)
         case .afterStreams(let start):
-            guard
-                let first = Self.position(after: "STREAMS", in: start..<max(start, count), argument)
-            else { return 0..<0 }
+            let keyword = (start..<max(start, count)).first {
+                Self.isOption(argument($0), "STREAMS")
+            }
+            guard let first = keyword.map({ $0 + 1 }) else { return 0..<0 }
             return first..<first + (count - first) / 2
         case .afterStore(let start):
             let target = Self.optionValues(in: start..<max(start, count), argument)
@@ -87,12 +88,6 @@ package enum MovableKeys: Hashable, Sendable {
             }
         }
         return found
-    }
-
-    private static func position(
-        after option: String, in positions: Range<Int>, _ argument: (Int) -> [UInt8]
-    ) -> Int? {
-        positions.first { isOption(argument($0), option) }.map { $0 + 1 }
     }
 
     private static func isOption(_ argument: [UInt8], _ option: String) -> Bool {

@@ -16,7 +16,7 @@ extension TransactionContext {
             reach: .keyPatterns
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            guard !(try SortOptions(arguments).isStored) else { throw .syntax }
+            guard try SortOptions(arguments).target == nil else { throw .syntax }
             return try sort(&transaction, arguments)
         },
     ]
@@ -30,8 +30,6 @@ extension TransactionContext {
         var isReversed = false
         var isAlphabetic = false
         var target: [UInt8]?
-
-        var isStored: Bool { target != nil }
 
         init(_ arguments: CommandArguments) throws(CommandFailure) {
             var index = 2
@@ -113,13 +111,7 @@ extension TransactionContext {
             }
         }
         guard let target = options.target else { return .array(replies) }
-        let stored = replies.map { reply in
-            if case .bytes(let bytes) = reply {
-                CollectionElement(bytes)
-            } else {
-                CollectionElement([])
-            }
-        }
+        let stored = replies.map { CollectionElement($0.argument ?? []) }
         try transaction.set(target, to: StoredValue(elements: stored, .list))
         return .count(stored.count)
     }

@@ -57,7 +57,11 @@ struct ListValue: Sendable {
     var count: Int { index.elements }
 
     func elements(_ indexes: Range<Int>) throws(CommandFailure) -> [CollectionElement] {
-        try index.elements(indexes, context.chunks, maxLoadSize: context.maxLoadSize)
+        var found: [CollectionElement] = []
+        try index.read(indexes, context.chunks, maxLoadSize: context.maxLoadSize) {
+            Codec.decode($0, into: &found)
+        }
+        return found
     }
 
     /// Returns all elements as the text of an unchunked list.

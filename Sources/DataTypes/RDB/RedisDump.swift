@@ -151,15 +151,12 @@ package struct RedisDump {
     private mutating func value(_ kind: ObjectType) -> StoredValue? {
         switch kind {
         case .string: return string().map { StoredValue($0) }
-        case .list: return strings().flatMap { collection($0.map { CollectionElement($0) }, .list) }
-        case .set: return strings().flatMap { collection($0.map { CollectionElement($0) }, .set) }
+        case .list: return elements(.list)
+        case .set: return elements(.set)
         case .hash, .hashWithExpiries, .sortedSet: return pairs(kind)
         case .hashWithRelativeExpiries: return hashWithRelativeExpiries()
         case .hashOfListpackWithExpiries: return packedHashWithExpiries()
-        case .intset:
-            return string().flatMap(Self.integers).flatMap {
-                collection($0.map { CollectionElement($0) }, .set)
-            }
+        case .intset: return packed(Self.integers, .set)
         case .setOfListpack: return packed(Listpack.elements, .set)
         case .listOfZiplist: return packed(Ziplist.elements, .list)
         case .hashOfZiplist: return packed(Ziplist.elements, .hash)
@@ -195,14 +192,14 @@ package struct RedisDump {
         return StoredValue(members: members)
     }
 
-    private mutating func strings() -> [[UInt8]]? {
+    private mutating func elements(_ type: GrepvineContentType) -> StoredValue? {
         guard let count = length() else { return nil }
-        var names: [[UInt8]] = []
+        var elements: [CollectionElement] = []
         for _ in 0..<count {
             guard let name = string() else { return nil }
-            names.append(name)
+            elements.append(CollectionElement(name))
         }
-        return names
+        return collection(elements, type)
     }
 
     private mutating func pairs(_ kind: ObjectType) -> StoredValue? {

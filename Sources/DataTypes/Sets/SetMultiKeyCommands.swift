@@ -19,8 +19,7 @@ struct SetOperationOptions {
     }
 
     init(_ arguments: CommandArguments, countAt position: Int) throws(CommandFailure) {
-        keys = try TransactionContext.keys(arguments, countAt: position)
-        weights = keys.map { _ in 1 }
+        self.init(try TransactionContext.keys(arguments, countAt: position), onlySets: false)
         var index = position + 1 + keys.count
         while index < arguments.count {
             switch try arguments.option(index) {

@@ -205,11 +205,6 @@ extension AtomicCommand {
         }
     }
 
-    static func score(_ text: [UInt8]) throws(CommandFailure) -> Double {
-        guard let number = parseDouble(text) else { throw .notFloat }
-        return number
-    }
-
     /// Implements ZADD, ZINCRBY and GEOADD.
     static func setScores(
         _ command: ZAddArguments, in value: inout StoredValue?, _ context: Context

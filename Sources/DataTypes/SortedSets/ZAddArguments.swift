@@ -38,7 +38,7 @@ struct ZAddArguments {
             throw CommandFailure(text: "ERR INCR option supports a single increment-element pair")
         }
         for index in stride(from: index, to: arguments.count, by: 2) {
-            let score = try AtomicCommand.score(arguments[index])
+            guard let score = AtomicCommand.parseDouble(arguments[index]) else { throw .notFloat }
             pairs.append(ScoredMember(member: arguments[index + 1], score: score))
         }
     }

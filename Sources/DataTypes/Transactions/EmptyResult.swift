@@ -100,7 +100,7 @@ extension AtomicCommand {
 
 extension CommandReply {
     /// A string or a score as the argument of a command; nil for any other reply.
-    fileprivate var argument: [UInt8]? {
+    var argument: [UInt8]? {
         switch self {
         case .bytes(let bytes): bytes
         case .double(let number): Array(number.description.utf8)

@@ -94,8 +94,7 @@ extension CommandDefinition {
         for key in arguments.rest(1) {
             let value = try transaction.stored(key)
             replies.append(
-                value?.contentType.isCollection == true
-                    ? .null : value.map { .bytes($0.bytes) } ?? .null)
+                value?.contentType.isCollection == true ? .null : AtomicCommand.reply(value))
         }
         return .array(replies)
     }

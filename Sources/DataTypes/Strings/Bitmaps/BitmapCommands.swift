@@ -15,7 +15,7 @@ extension AtomicCommand {
             var bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
             let old = bitmap.read(offset, width: 1)
             bitmap.write(UInt64(bit), at: offset, width: 1)
-            store(bitmap, in: &value)
+            value = StoredValue(bitmap.bytes, expiry: value?.expiry)
             return .integer(Int64(old))
         },
         .reads(
@@ -32,10 +32,10 @@ extension AtomicCommand {
             // As in Redis, validate the arguments before checking the key's type.
             if arguments.count > 1 { _ = try bitRange(arguments, 1, of: 0) }
             let bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
-            guard arguments.count > 1 else {
-                return .count(bitmap.countSetBits(in: 0..<bitmap.count))
-            }
-            return .count(bitmap.countSetBits(in: try bitRange(arguments, 1, of: bitmap.count)))
+            let range =
+                arguments.count > 1
+                ? try bitRange(arguments, 1, of: bitmap.count) : 0..<bitmap.count
+            return .count(bitmap.countSetBits(in: range))
         },
         .reads(
             "bitpos", -3, "bitmap",
@@ -76,21 +76,15 @@ extension AtomicCommand {
         },
     ]
 
-    private static func store(_ bitmap: Bitmap, in value: inout StoredValue?) {
-        value = StoredValue(bitmap.bytes, expiry: value?.expiry)
-    }
-
     private static func bitOffset(
         _ argument: [UInt8], _ context: Context, width: Int = 1
     ) throws(CommandFailure) -> Int {
         guard let offset = Int64(decimal: argument), offset >= 0, offset <= 1 << 40 else {
             throw CommandFailure(text: "ERR bit offset is not an integer or out of range")
         }
-        guard (Int(offset) + width + 7) / 8 <= context.maxValueSize else {
-            throw CommandFailure(
-                text:
-                    "ERR the value would have \((Int(offset) + width + 7) / 8) bytes, the limit is"
-                    + " \(context.maxValueSize) (max-value-size); nothing was written", .tooLarge)
+        let size = (Int(offset) + width + 7) / 8
+        guard size <= context.maxValueSize else {
+            throw .tooLarge("the value", size, limit: context.maxValueSize)
         }
         return Int(offset)
     }
@@ -158,7 +152,7 @@ extension AtomicCommand {
             hasWritten = true
             replies.append(.integer(option == "SET" ? old : new))
         }
-        if hasWritten { store(bitmap, in: &value) }
+        if hasWritten { value = StoredValue(bitmap.bytes, expiry: value?.expiry) }
         return .array(replies)
     }
 

@@ -222,12 +222,10 @@ extension AtomicCommand {
             access: .write
         ) {
             (value, arguments, _) throws(CommandFailure) in
-            var hyperLogLog = try hyperLogLog(value)
-            var hasChanged = hyperLogLog == nil
-            var updated = hyperLogLog ?? HyperLogLog()
+            var hasChanged = value == nil
+            var updated = try hyperLogLog(value) ?? HyperLogLog()
             for element in arguments.rest(1) where updated.add(element) { hasChanged = true }
             guard hasChanged else { return .flag(false) }
-            hyperLogLog = updated
             value = StoredValue(updated.encoded(), expiry: value?.expiry)
             return .flag(true)
         }
