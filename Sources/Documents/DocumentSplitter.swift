@@ -165,7 +165,7 @@ package struct DocumentSplitter: Sendable {
     }
 
     private mutating func readLine(_ input: UnsafeRawBufferPointer) -> Int {
-        let end = unsafe Self.firstNewline(in: input.bytes)
+        let end = unsafe input.bytes.lineFeedOffset(from: 0)
         unsafe extendDocument(UnsafeRawBufferPointer(rebasing: input[..<end]))
         guard end < input.count else { return end }
         offset += 1
@@ -274,16 +274,6 @@ package struct DocumentSplitter: Sendable {
 
     private mutating func reject(_ code: String, _ reason: String) {
         current.rejections.reject(IngestError(line: line, code: code, reason: reason))
-    }
-
-    /// Returns the position of the first LF, or the length of the input if it has none.
-    private static func firstNewline(in input: RawSpan) -> Int {
-        var index = 0
-        while index + 8 <= input.byteCount, input.loadUInt64(index).bytes(equalTo: 0x0a) == 0 {
-            index += 8
-        }
-        while index < input.byteCount, input[index] != 0x0a { index += 1 }
-        return index
     }
 }
 
