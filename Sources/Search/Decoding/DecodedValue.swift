@@ -67,7 +67,7 @@ package struct DecodedValue {
 
     /// The document of a string, or of an element's first column; nil if there is none.
     package var document: [UInt8]? {
-        unsafe content?.withUnsafeBytes(JSONText.isValid) == true ? content : nil
+        unsafe content?.withUnsafeBytes { unsafe JSONNode($0) != nil } == true ? content : nil
     }
 
     /// The `document` before its syntax is checked, for callers that parse it anyway.

@@ -45,11 +45,11 @@ extension UnsafeRawBufferPointer {
 
     /// Whether the text is JSON, or has an object or array between tabs, as an element may.
     var isJSONRecord: Bool {
-        if unsafe JSONText.isValid(self) { return true }
+        if unsafe JSONNode(self) != nil { return true }
         var start = 0
         while start < count {
             let end = unsafe first(of: 9, from: start, to: count)
-            if unsafe "{[".utf8.contains(self[start]), unsafe JSONText.isValid(part(start..<end)) {
+            if unsafe "{[".utf8.contains(self[start]), unsafe JSONNode(part(start..<end)) != nil {
                 return true
             }
             start = end + 1
