@@ -206,51 +206,28 @@ struct PatternParser {
         try increaseDepth()
         skipVerboseSpace()
         let isInverted = skip("^")
-        var set = ScalarSet.none
-        var pending: Operator?
-        var isFirst = true
-        repeat {
-            // Fold case before applying operators, so that `[a-z&&A-Z]` matches all letters when
-            // case is ignored.
-            let items = folded(try classItems(isFirst: isFirst, since: start))
-            set = pending.map { $0.apply(set, items) } ?? items
-            isFirst = false
-            pending = classOperator()
-        } while pending != nil
+        // Fold case before applying operators, so that `[a-z&&A-Z]` matches all letters when case
+        // is ignored.
+        var set = folded(try classItems(isFirst: true, since: start))
+        while let operation = classOperator {
+            next += 2
+            let items = try classItems(isFirst: false, since: start)
+            set = operation(set, folded(items))
+        }
         guard skip("]") else { throw PatternError("unclosed class", at: start) }
         depth -= 1
         return isInverted ? set.inverted : set
     }
 
-    private enum Operator {
-        case intersection, difference, symmetricDifference
-
-        func apply(_ left: ScalarSet, _ right: ScalarSet) -> ScalarSet {
-            switch self {
-            case .intersection: left.intersection(right)
-            case .difference: left.subtracting(right)
-            case .symmetricDifference:
-                left.union(right).subtracting(left.intersection(right))
-            }
-        }
-    }
-
-    private mutating func classOperator() -> Operator? {
+    /// The set operation of the class operator `&&`, `--` or `~~`, if one comes next.
+    private var classOperator: ((ScalarSet, ScalarSet) -> ScalarSet)? {
         guard next + 1 < scalars.count, scalars[next] == scalars[next + 1] else { return nil }
-        let found: Operator? =
-            switch scalars[next] {
-            case "&": .intersection
-            case "-": .difference
-            case "~": .symmetricDifference
-            default: nil
-            }
-        if found != nil { next += 2 }
-        return found
-    }
-
-    private var isAtOperator: Bool {
-        guard next + 1 < scalars.count, scalars[next] == scalars[next + 1] else { return false }
-        return scalars[next] == "&" || scalars[next] == "-" || scalars[next] == "~"
+        switch scalars[next] {
+        case "&": return { $0.intersection($1) }
+        case "-": return { $0.subtracting($1) }
+        case "~": return { $0.union($1).subtracting($0.intersection($1)) }
+        default: return nil
+        }
     }
 
     /// Parses the items up to the next operator or the closing bracket, and returns their union.
@@ -270,7 +247,7 @@ struct PatternParser {
         while true {
             skipVerboseSpace()
             guard let scalar = peek else { throw PatternError("unclosed class", at: start) }
-            if scalar == "]" || isAtOperator && !flags.isIRegexp { break }
+            if scalar == "]" || classOperator != nil && !flags.isIRegexp { break }
             if scalar == "[" {
                 next += 1
                 if let set = try posixClass() {
@@ -303,7 +280,7 @@ struct PatternParser {
         since start: Int
     ) throws(PatternError) -> [ClosedRange<UInt32>] {
         let first = next
-        guard case .scalar(let low) = try rangeEndpoint(since: start) else {
+        guard let low = try rangeEndpoint(since: start) else {
             next = first + 1
             return try escapedSet()?.ranges ?? []
         }
@@ -315,22 +292,18 @@ struct PatternParser {
             next = hyphen
             return [low...low]
         }
-        guard case .scalar(let high) = try rangeEndpoint(since: start), low <= high else {
+        guard let high = try rangeEndpoint(since: start), low <= high else {
             throw PatternError("invalid character class range", at: first)
         }
         return ScalarSet.withoutSurrogates(low...high)
     }
 
-    private enum RangeEndpoint {
-        case scalar(UInt32)
-        case set
-    }
-
-    private mutating func rangeEndpoint(since start: Int) throws(PatternError) -> RangeEndpoint {
+    /// Parses one scalar of a class. Returns nil for a set such as `\d`.
+    private mutating func rangeEndpoint(since start: Int) throws(PatternError) -> UInt32? {
         guard let scalar = take() else { throw PatternError("unclosed class", at: start) }
-        guard scalar == "\\" else { return .scalar(scalar.value) }
-        if try escapedSet() != nil { return .set }
-        return .scalar(try escapedScalar().value)
+        guard scalar == "\\" else { return scalar.value }
+        if try escapedSet() != nil { return nil }
+        return try escapedScalar().value
     }
 
     /// Parses `[:alpha:]` or `[:^alpha:]` after its first bracket. Returns nil, consuming nothing,
@@ -570,10 +543,7 @@ extension PatternParser {
         guard flags.isVerbose else { return }
         while let scalar = peek {
             if scalar == "#" {
-                while let comment = peek, comment != "\n" {
-                    _ = comment
-                    next += 1
-                }
+                while peek != nil, peek != "\n" { next += 1 }
             } else if scalar.properties.isWhitespace {
                 next += 1
             } else {
