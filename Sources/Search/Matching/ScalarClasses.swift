@@ -48,13 +48,7 @@ struct ScalarClasses: Sendable {
     }
 
     private func boundIndex(of scalar: UInt32) -> Int {
-        var low = 0
-        var high = bounds.count
-        while high - low > 1 {
-            let middle = (low + high) / 2
-            if bounds[middle] <= scalar { low = middle } else { high = middle }
-        }
-        return low
+        bounds.indices.partitionPoint { bounds[$0] <= scalar } - 1
     }
 
     /// The class, kind and length of one decoded scalar, or of one byte of invalid UTF-8.

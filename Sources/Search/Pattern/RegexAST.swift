@@ -74,13 +74,17 @@ indirect enum RegexAST: Hashable, Sendable {
     }
 
     /// Whether the pattern contains a look-around assertion such as `^`, `$` or `\b`.
-    var hasAssertions: Bool {
+    var hasAssertions: Bool { hasAssertion { _ in true } }
+    /// Whether an assertion depends on whether adjacent characters are word characters.
+    var hasWordAssertions: Bool { hasAssertion { !$0.isDisjoint(with: .wordAssertions) } }
+
+    private func hasAssertion(where test: (LookAroundSet) -> Bool) -> Bool {
         switch self {
         case .empty, .scalars: false
-        case .look: true
+        case .look(let looks): test(looks)
         case .concatenation(let items), .alternation(let items):
-            items.contains(where: \.hasAssertions)
-        case .repetition(let item, _, _, _): item.hasAssertions
+            items.contains { $0.hasAssertion(where: test) }
+        case .repetition(let item, _, _, _): item.hasAssertion(where: test)
         }
     }
 
@@ -119,18 +123,6 @@ indirect enum RegexAST: Hashable, Sendable {
             length = join(length, next)
         }
         return length
-    }
-
-    /// Whether the pattern has an assertion that depends on whether adjacent characters are word
-    /// characters.
-    var hasWordAssertions: Bool {
-        switch self {
-        case .empty, .scalars: false
-        case .look(let looks): !looks.isDisjoint(with: .wordAssertions)
-        case .concatenation(let items), .alternation(let items):
-            items.contains(where: \.hasWordAssertions)
-        case .repetition(let item, _, _, _): item.hasWordAssertions
-        }
     }
 }
 

@@ -18,12 +18,6 @@ enum UnicodeCategories {
         case "nd", "decimalnumber": [.decimalNumber]
         case "nl", "letternumber": [.letterNumber]
         case "no", "othernumber": [.otherNumber]
-        default: punctuationOrOther(name)
-        }
-    }
-
-    private static func punctuationOrOther(_ name: String) -> [Unicode.GeneralCategory]? {
-        switch name {
         case "p", "punctuation", "punct":
             [
                 .connectorPunctuation, .dashPunctuation, .openPunctuation, .closePunctuation,

@@ -97,8 +97,8 @@ enum UnicodeSets {
     }
 
     /// The runs of consecutive scalars that have the same general category.
-    private static let categorized: [(range: ClosedRange<UInt32>, category: GeneralCategory)] = {
-        var runs: [(range: ClosedRange<UInt32>, category: GeneralCategory)] = []
+    private static let rangesOfCategory: [Unicode.GeneralCategory: [ClosedRange<UInt32>]] = {
+        var runs: [(range: ClosedRange<UInt32>, category: Unicode.GeneralCategory)] = []
         for value in spans.flatMap({ Array($0) }) {
             guard let scalar = Unicode.Scalar(value) else { continue }
             let category = scalar.properties.generalCategory
@@ -108,13 +108,8 @@ enum UnicodeSets {
                 runs.append((value...value, category))
             }
         }
-        return runs
+        return Dictionary(grouping: runs, by: \.category).mapValues { $0.map(\.range) }
     }()
-
-    private static let rangesOfCategory: [GeneralCategory: [ClosedRange<UInt32>]] =
-        Dictionary(grouping: categorized, by: \.category).mapValues { $0.map(\.range) }
-
-    private typealias GeneralCategory = Unicode.GeneralCategory
 
     private static let spans: [ClosedRange<UInt32>] = [
         0...0xd7ff, 0xe000...0x3ffff, 0xe0000...0xe0fff,
