@@ -180,7 +180,7 @@ package struct SearchScheduler {
         clock: () -> Instant, isCancelled: (UInt64) -> Bool = { _ in false }
     ) -> [SearchResultBatch] {
         guard
-            let index = order.firstIndex(where: { subscribers[$0].map { $0.hasCredit } ?? false }),
+            let index = order.firstIndex(where: { subscribers[$0]?.hasCredit == true }),
             let subscriber = subscribers[order[index]]
         else { return [] }
         let id = order.remove(at: index)
@@ -285,7 +285,7 @@ extension SearchScheduler {
     }
 
     private func waiting(_ scan: SharedScan) -> [UInt64] {
-        scan.subscribers.filter { subscribers[$0].map { $0.hasCredit } ?? false }
+        scan.subscribers.filter { subscribers[$0]?.hasCredit == true }
     }
 
     /// Gives a search its own copy of the scan that it shared with identical searches, and delivers

@@ -69,13 +69,8 @@ package struct SearchTask: Sendable {
     /// Returns whether this task may use the results of a scan that has begun for `other`. At
     /// QUORUM, those must not include values that have expired since (rule G5).
     func mayJoin(_ other: SearchTask) -> Bool {
-        (query.consistency == .one || time <= other.time) && hasSameSnapshot(as: other)
-    }
-
-    /// Returns whether both tasks read the same records.
-    private func hasSameSnapshot(as other: SearchTask) -> Bool {
-        snapshot.count == other.snapshot.count
-            && zip(snapshot, other.snapshot).allSatisfy { $0.hasSameRecords(as: $1) }
+        (query.consistency == .one || time <= other.time)
+            && snapshot.elementsEqual(other.snapshot) { $0.hasSameRecords(as: $1) }
     }
 }
 

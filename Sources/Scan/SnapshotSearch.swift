@@ -287,7 +287,8 @@ package struct SnapshotSearch {
     /// Returns false if the byte budget does not allow for chunks that the scan has not read.
     private mutating func addHit(of match: MatchedDocument, to batch: inout Batch) -> Bool {
         let record = match.record
-        guard !hasExpired(record) else { return true }
+        // A task that joined a shared scan may have a later time than the scan.
+        if let expiry = record.expiry, expiry <= task.time { return true }
         let wasScanned = task.query.requiresMatchingLine
         if let forms = match.forms {
             search(record, forms: forms, into: &batch)
@@ -333,12 +334,6 @@ package struct SnapshotSearch {
             if isHit { finishHit(of: record, in: &batch) }
         }
         return true
-    }
-
-    /// Checks expiry again, because a task that joined a shared scan may have a later time than the
-    /// scan.
-    private func hasExpired(_ record: RecordView) -> Bool {
-        record.expiry.map { $0 <= task.time } ?? false
     }
 
     /// Searches a document and adds its hit, if it has one and the search was not stopped.
