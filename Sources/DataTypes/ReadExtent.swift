@@ -69,9 +69,7 @@ package enum ReadExtent: Hashable, Sendable {
         case .page: return min(size.bytes, CollectionPageRequest.maxPageSize)
         case .atMost(let limit): count = min(count, limit)
         case .ranks(let start, let stop):
-            let first = max(0, start < 0 ? Int(start) + count : Int(start))
-            let last = min(count - 1, stop < 0 ? Int(stop) + count : Int(stop))
-            count = first <= last ? last - first + 1 : 0
+            count = AtomicCommand.clampedRange(start, stop, of: count).count
         }
         return count * (size.bytes / max(1, size.elements) + 2 * CommandReply.elementOverhead)
     }

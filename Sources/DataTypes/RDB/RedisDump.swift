@@ -179,10 +179,7 @@ package struct RedisDump {
     private func collection(_ elements: [CollectionElement], _ type: GrepvineContentType)
         -> StoredValue?
     {
-        guard !elements.isEmpty else { return nil }
-        guard type == .sortedSet else {
-            return StoredValue(CollectionTextCodec.encode(elements), type)
-        }
+        guard type == .sortedSet else { return StoredValue(elements: elements, type) }
         var members: [ScoredMember] = []
         for element in elements {
             guard let score = AtomicCommand.parseDouble(element.value ?? []) else { return nil }
