@@ -112,7 +112,7 @@ extension StoredValue? {
     }
 }
 
-extension StoredValue: Hashable {
+extension StoredValue: Equatable {
     /// Two chunked collections with the same elements can be unequal.
     package static func == (left: Self, right: Self) -> Bool {
         guard left.contentType == right.contentType, left.expiry == right.expiry else {
@@ -129,10 +129,5 @@ extension StoredValue: Hashable {
             }
         }
         return left.bytes.hasSameBytes(as: right.bytes)
-    }
-
-    package func hash(into hasher: inout Hasher) {
-        hasher.combine(contentType)
-        hasher.combine(bytes)
     }
 }

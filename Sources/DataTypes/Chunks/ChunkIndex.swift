@@ -6,9 +6,9 @@ import GrepvineDistCore
 /// A chunk is either *stored*, and known only by its line in the root record, or *unstored*, with
 /// its text in memory. A change makes a chunk unstored, and edits its text in place. A collection
 /// that is not chunked is a single unstored chunk, so the same code serves every size.
-struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
+struct ChunkIndex<Position: ChunkSortKey>: Equatable, Sendable {
     /// A chunk has no references, so that thousands of them are quick to parse and to copy.
-    struct Chunk: Hashable, Sendable {
+    struct Chunk: Equatable, Sendable {
         fileprivate(set) var elements: Int
         fileprivate(set) var bytes: Int
         /// The byte range of a stored chunk's line in the root record. The line has the name,
@@ -19,7 +19,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
         fileprivate var slot = -1
     }
 
-    private struct UnstoredChunk: Hashable, Sendable {
+    private struct UnstoredChunk: Equatable, Sendable {
         var text: [UInt8]
         var bound: [UInt8]
         /// The name of the stored chunk that this one replaces, if any.

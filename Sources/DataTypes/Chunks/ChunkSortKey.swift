@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// The sort key that determines which chunk holds an element of a chunked collection.
-protocol ChunkSortKey: Comparable, Hashable, Sendable {
+protocol ChunkSortKey: Comparable, Sendable {
     /// Decodes only the position of the element on a line, whose range includes the line feed.
     init(line: Range<Int>, in text: [UInt8])
     /// The position as a chunk's lower bound in the root record. It contains no line feed.

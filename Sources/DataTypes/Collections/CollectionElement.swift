@@ -4,7 +4,7 @@ import GrepvineDistCore
 /// An element of a hash, list, set or sorted set. Collections are stored as text that people and
 /// grep can read: one element per line, followed by a tab and the field's value or the member's
 /// score. Tabs, line feeds and backslashes in the data are escaped as `\t`, `\n` and `\\`.
-struct CollectionElement: Hashable, Sendable {
+struct CollectionElement: Equatable, Sendable {
     var name: [UInt8]
     var value: [UInt8]?
     /// The expiry time of a hash field, if it has one.

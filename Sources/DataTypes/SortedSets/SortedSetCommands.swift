@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// A member of a sorted set with its score.
-struct ScoredMember: Hashable, Sendable {
+struct ScoredMember: Equatable, Sendable {
     let member: [UInt8]
     var score: Double
 

@@ -1,6 +1,6 @@
 /// A consumer group of a stream, with its consumers and its pending entries list.
-struct ConsumerGroup: Hashable, Sendable {
-    struct Consumer: Hashable, Sendable {
+struct ConsumerGroup: Equatable, Sendable {
+    struct Consumer: Equatable, Sendable {
         let name: [UInt8]
         /// The time of the consumer's last recorded read or claim, as a Unix time in milliseconds.
         var seenTime: Int64

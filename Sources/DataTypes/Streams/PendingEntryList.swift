@@ -1,6 +1,6 @@
 /// An item of the pending entries list: an entry that was delivered to a consumer and is not yet
 /// acknowledged.
-struct PendingEntry: Hashable, Sendable {
+struct PendingEntry: Equatable, Sendable {
     let id: StreamID
     let consumer: [UInt8]
     /// The time of the last delivery, as a Unix time in milliseconds.
@@ -36,7 +36,7 @@ struct PendingEntry: Hashable, Sendable {
 /// ones in chunks.
 ///
 /// A method that needs a chunk that is not loaded throws a `CommandFailure` with `missingChunks`.
-struct PendingEntryList: Hashable, Sendable {
+struct PendingEntryList: Equatable, Sendable {
     /// The entry to store under an ID, or nil to remove the ID.
     typealias Change = (id: StreamID, entry: PendingEntry?)
 

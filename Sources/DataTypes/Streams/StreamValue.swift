@@ -78,8 +78,8 @@ struct StreamID: Hashable, Comparable, Sendable {
 /// follows, in that order. These lines begin with a tab.
 ///
 /// Entries are decoded on demand, so appending to a large stream does not parse the existing ones.
-struct StreamValue: Hashable, Sendable {
-    struct Entry: Hashable, Sendable {
+struct StreamValue: Equatable, Sendable {
+    struct Entry: Equatable, Sendable {
         let id: StreamID
         /// The alternating fields and values, encoded like a list.
         private let text: [UInt8]
@@ -263,13 +263,11 @@ struct StreamValue: Hashable, Sendable {
 /// throws `CommandFailure.missingInput`, and the command is retried after loading it.
 extension StreamValue {
     /// The loaded chunks by name. Chunks are immutable, so the cache is ignored when streams are
-    /// compared or hashed.
-    struct ChunkSource: Hashable, Sendable {
+    /// compared.
+    struct ChunkSource: Equatable, Sendable {
         var known: ChunkCache?
 
         static func == (remaining: Self, right: Self) -> Bool { true }
-
-        func hash(into hasher: inout Hasher) {}
     }
 
     var isEmpty: Bool { lines.isEmpty && chunkIndex.chunks.isEmpty }

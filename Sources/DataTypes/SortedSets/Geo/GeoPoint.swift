@@ -12,7 +12,7 @@ import GrepvineDistCore
 
 /// A geospatial position as Redis stores it: a 52-bit geohash used as a sorted set score, with the
 /// latitude in the even bits and the longitude in the odd bits. It is accurate to 0.6 m.
-struct GeoPoint: Hashable {
+struct GeoPoint: Equatable {
     /// The longitude in degrees. The latitude is also in degrees.
     let longitude: Double
     let latitude: Double
