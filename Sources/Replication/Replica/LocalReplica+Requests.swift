@@ -324,11 +324,7 @@ extension LocalReplica {
             let cause = "transaction writes \(size) bytes, the limit is \(RecordStore.maxBatchSize)"
             return GrepvineFailure(.tooLarge, cause: cause, outcome: .notApplied)
         }
-        let hashes = records.map { record in
-            record.key.bytes.withUnsafeBytes {
-                store.hash(of: $0, partition: Partition(of: record.key))
-            }
-        }
+        let hashes = records.map { store.hash(of: $0.key) }
         let isTooOld = zip(records, hashes).contains {
             horizons.rejects($0.version.clock, in: $1.partition)
         }
@@ -452,11 +448,8 @@ extension LocalReplica {
 
     /// The size of a value. That of a chunked collection is guessed from the length of its root.
     private func roughSize(of key: GrepvineKey) -> Int {
-        key.bytes.withUnsafeBytes { bytes in
-            let hash = store.hash(of: bytes, partition: Partition(of: key))
-            guard let record = store.find(bytes, hash) else { return 0 }
-            return record.valueLength * (record.contentType.isChunked ? 256 : 1)
-        }
+        guard let record = store.find(key) else { return 0 }
+        return record.valueLength * (record.contentType.isChunked ? 256 : 1)
     }
 }
 

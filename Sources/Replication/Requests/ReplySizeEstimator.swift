@@ -35,11 +35,9 @@ package struct ReplySizeEstimator {
     package mutating func recordChunkedKey(
         _ key: GrepvineKey, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        let partition = Partition(of: key)
-        guard !context.isOwner(of: partition) else { return }
+        guard !context.isOwner(of: Partition(of: key)) else { return }
         if remoteChunkedKeys.count >= 10_000 { remoteChunkedKeys = [] }
-        let hash = key.bytes.withUnsafeBytes { replica.store.hash(of: $0, partition: partition) }
-        remoteChunkedKeys.insert(hash)
+        remoteChunkedKeys.insert(replica.store.hash(of: key))
     }
 
     /// Dequeues the pipelined commands that can run as one batch with `command`. On a full node,

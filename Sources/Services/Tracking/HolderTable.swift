@@ -145,8 +145,7 @@ package struct HolderTable {
         holderCount += added ?? 1
         if added == nil {
             table.insert([holder], for: key)
-            let hash = replica.trackingHash(of: key)
-            replica.keyChanges.watch(hash)
+            replica.keyChanges.watch(replica.store.hash(of: key))
         }
         check(key, context, replica)
         costlyInvariant(
@@ -221,8 +220,7 @@ package struct HolderTable {
         holderCount -= holders.count - remaining.count
         if remaining.isEmpty {
             table.remove(key)
-            let hash = replica.trackingHash(of: key)
-            replica.keyChanges.unwatch(hash)
+            replica.keyChanges.unwatch(replica.store.hash(of: key))
         } else {
             table.update(key) { $0 = remaining }
         }
@@ -277,12 +275,6 @@ package struct HolderTable {
         broadcastTrackers = streams.filter { !$0.value.prefixes.isEmpty }.keys.sorted()
         replica.keyChanges.setFilter(
             broadcastTrackers.isEmpty ? .none : .all, for: .broadcastTracking)
-    }
-}
-
-extension LocalReplica {
-    fileprivate func trackingHash(of key: GrepvineKey) -> KeyHash {
-        key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
     }
 }
 

@@ -251,12 +251,7 @@ extension JournalService {
         _ replica: LocalReplica
     ) -> JournalInspectReply {
         let offset = message.position.flatMap { journal?.offset(of: $0) }
-        var hashes: [KeyHash] = []
-        for key in message.keys {
-            let partition = Partition(of: key)
-            hashes.append(
-                key.bytes.withUnsafeBytes { replica.store.hash(of: $0, partition: partition) })
-        }
+        let hashes = message.keys.map { replica.store.hash(of: $0) }
         var unread: UnreadEntries?
         if let offset, let entries = journal?.entries {
             unread = UnreadEntries(of: hashes, from: offset, in: entries)
