@@ -38,8 +38,7 @@ package final class PeerTable {
     /// Reads stored fields one by one, because calling a computed property would copy the whole
     /// `PeerState`.
     func acceptsBatches(at index: Int) -> Bool {
-        all[index].isConnected && all[index].liveness != .dead && all[index].liveness != .left
-            && all[index].outbox.hasCapacity
+        isReachable(at: index) && all[index].outbox.hasCapacity
     }
 
     /// Whether the peer at `index` is unreachable, is suspected by gossip or has an open circuit

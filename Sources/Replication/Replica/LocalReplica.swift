@@ -125,8 +125,6 @@ extension LocalReplica {
         }
     }
 
-    private func recordSuperseded(_ version: GrepvineVersion) { store.recordSuperseded(version) }
-
     /// Merges a record that anti-entropy or recovery copied from another owner.
     func merge(
         copy record: RecordView, from sender: PurgeHorizon, admission: WriteAdmission = .ordinary,
@@ -470,8 +468,6 @@ extension LocalReplica {
         store.compactForLogSpace(minDeadBytes: minDeadBytes)
     }
 
-    private func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
-
     /// Leaves evictions to the other owners until this replica has caught up (rule E2).
     func recordAbsence(_ context: NodeContext) {
         evictionRole.recordAbsence(&store, context)
@@ -628,7 +624,7 @@ extension LocalReplica {
             hasHistory(at: record.clock, in: record.partition, context),
             !promises.mayHaveSkipped(record.version, of: hash)
         else { return reply }
-        recordSuperseded(record.version)
+        store.recordSuperseded(record.version)
         return acknowledgement(of: record.version, hash)
     }
 
@@ -1063,7 +1059,7 @@ extension LocalReplica {
     package func sendEvictionNotices(_ context: NodeContext) {
         guard store.hasEvictionNotices else { return }
         var batches: [NodeID: [UInt8]] = [:]
-        takeEvictionNotices().withUnsafeBytes { bytes in
+        store.takeEvictionNotices().withUnsafeBytes { bytes in
             var remaining = bytes
             while let (key, _, _, size) = PeerEvictionNotice.first(of: remaining) {
                 for owner in context.topology?.owners(of: Slot(of: key.bytes).partition) ?? []

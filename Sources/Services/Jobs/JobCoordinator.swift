@@ -500,14 +500,10 @@ extension JobCoordinator {
                 (result: Result<Job?, GrepvineFailure>, jobs, context) in
                 (results[index], remaining) = (result, remaining - 1)
                 guard remaining == 0 else { return }
-                do throws(GrepvineFailure) {
-                    let found = try results.map { (result) throws(GrepvineFailure) in
-                        try result.get()
-                    }
-                    finish(.success(found), &jobs, context)
-                } catch {
-                    finish(.failure(error), &jobs, context)
+                for case .failure(let failure) in results {
+                    return finish(.failure(failure), &jobs, context)
                 }
+                finish(.success(results.map { try? $0.get() }), &jobs, context)
             }
         }
     }

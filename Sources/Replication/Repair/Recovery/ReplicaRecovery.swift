@@ -43,12 +43,6 @@ package struct ReplicaRecovery {
     ///   previous boot have ended.
     package init(previousBootDeadline: Instant) { self.previousBootDeadline = previousBootDeadline }
 
-    private mutating func recordPeerState(_ peer: NodeID, isPeerInSync: Bool) {
-        if peerWasInSync[peer] == nil { peerWasInSync[peer] = isPeerInSync }
-    }
-
-    private mutating func clearPeerStates() { peerWasInSync = [:] }
-
     /// Queues a pull unless it is already queued or running. The queue is bounded by partitions ×
     /// owners.
     mutating func enqueue(_ partition: Partition, from peer: NodeID) {
@@ -162,7 +156,7 @@ extension ReplicaRecovery {
         replica.partitions.beginRecovery(ofAllIn: topology, as: context.id)
         for partition in Partition.all { replica.moves.restart(partition) }
         (restartedAt, resetLimit) = (context.now.instant, nil)
-        clearPeerStates()
+        peerWasInSync = [:]
         guard replica.recoveringCount > 0 else { return logRecoveryFinished(context, replica) }
         context.log(.info, "recovery-started", ["partitions": .count(replica.recoveringCount)])
         resume(context, replica)
@@ -372,7 +366,7 @@ extension ReplicaRecovery {
         } else if message.status == .notOwner {
             nextRetry = min(nextRetry, context.now.instant + context.timeouts.retry)
         } else {
-            recordPeerState(peer, isPeerInSync: !message.isRecovering)
+            if peerWasInSync[peer] == nil { peerWasInSync[peer] = !message.isRecovering }
             if let limit = message.resetLimit, context.time.isKnown,
                 let own = limitOfLostWrites(context),
                 context.clock.observe(limit, at: context.now.wall)
