@@ -90,7 +90,7 @@ extension MessageKind {
         ) { JobNotice(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "registerReply",
-            samples: [RegisterReply(nil).encoded(), RegisterReply(promise).encoded()]
+            samples: [RegisterReply(votes: nil).encoded(), RegisterReply(votes: promise).encoded()]
         ) { RegisterReply(decoding: $0.bytes)?.encoded() },
         MessageKind(name: "statusQuery", samples: [[0], [1], [2]]) {
             StatusQueryMessage(decoding: $0.bytes)?.encoded()

@@ -52,7 +52,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         key.waitingSince = time
         let position = PublicationPosition(stream: 1, messages: 2, keyEventLosses: 3)
         return [
-            kind(MemberReportMessage(report, markers: [node: marker])),
+            kind(MemberReportMessage(report: report, markers: [node: marker])),
             kind(
                 ClockReplyMessage(
                     reading: .init(wall: time, clusterTime: time), majorityRoundTrip: .seconds(1),
@@ -193,7 +193,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [.page, .last, .unknownExchange].map {
                 (status: AntiEntropyFetchReplyMessage.Status) in
                 AntiEntropyFetchReplyMessage(
-                    status, status == .unknownExchange ? noHorizons : horizons
+                    status: status, horizons: status == .unknownExchange ? noHorizons : horizons
                 )
                 .encoded(with: status == .unknownExchange ? [] : record.encoded())
             }
@@ -203,11 +203,14 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             }
         },
         MessageKind(
-            name: "offer", samples: [AntiEntropyOfferMessage([1, 2, .max]).encoded()]
+            name: "offer", samples: [AntiEntropyOfferMessage(entryIDs: [1, 2, .max]).encoded()]
         ) { AntiEntropyOfferMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(
             name: "behind",
-            samples: [ReplicaBehindMessage(NodeID(high: 1, low: 2), partitions).encoded()]
+            samples: [
+                ReplicaBehindMessage(owner: NodeID(high: 1, low: 2), partitions: partitions)
+                    .encoded()
+            ]
         ) { ReplicaBehindMessage(decoding: $0.bytes)?.encoded() },
     ]
 
@@ -242,10 +245,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "merkleCompare",
             samples: [
-                MerkleCompareMessage(salt: 5, .root(.max)).encoded(),
+                MerkleCompareMessage(salt: 5, content: .root(.max)).encoded(),
                 MerkleCompareMessage(
                     salt: .max,
-                    .leaves(partitions.elements.map { .init(partition: $0, hash: 9) })
+                    content: .leaves(partitions.elements.map { .init(partition: $0, hash: 9) })
                 ).encoded(),
             ]
         ) { MerkleCompareMessage(decoding: $0.bytes)?.encoded() },
@@ -413,10 +416,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "subscribers",
             samples: [
-                SubscribersMessage(.channels([[1], [2, 3]])).encoded(),
-                SubscribersMessage(.matching(nil)).encoded(),
-                SubscribersMessage(.matching([42])).encoded(),
-                SubscribersMessage(.patterns).encoded(),
+                SubscribersMessage(query: .channels([[1], [2, 3]])).encoded(),
+                SubscribersMessage(query: .matching(nil)).encoded(),
+                SubscribersMessage(query: .matching([42])).encoded(),
+                SubscribersMessage(query: .patterns).encoded(),
             ]
         ) { SubscribersMessage(decoding: $0.bytes)?.encoded() },
         MessageKind(

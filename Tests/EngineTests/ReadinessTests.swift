@@ -172,7 +172,7 @@ struct ReadinessTests {
             switch PeerMessageKind(rawValue: request.kind) {
             case .pull?: reply = (.pullReply, page.encoded())
             case .registerRequest? where answersRegister:
-                reply = (.registerReply, RegisterReply(RegisterVotes()).encoded())
+                reply = (.registerReply, RegisterReply(votes: RegisterVotes()).encoded())
             default: continue
             }
             let header = FrameHeader(kind: reply.kind.rawValue, requestID: request.requestID)

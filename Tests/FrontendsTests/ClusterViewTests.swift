@@ -211,7 +211,7 @@ struct ClusterViewTests {
                 settings: MemberSettings(NodeConfiguration()), isInSync: isInSync,
                 knowsNonEvictingMember: true, marker: ProgressMarker())
             _ = test.change {
-                $0.reporter.handle(MemberReportMessage(report), from: peer, $0.context)
+                $0.reporter.handle(MemberReportMessage(report: report), from: peer, $0.context)
             }
             #expect(try (cluster.slots().masters[7003] != nil) == isInSync)
         }

@@ -105,8 +105,9 @@ struct KeyVaultTests {
     func messages() throws {
         let ring = EncryptedGossipNode.content([1, 2], primary: 2, version: 3).ring
         for message in [
-            KeyringStateMessage(nil, wantsReply: true), KeyringStateMessage(ring, isFinal: true),
-            KeyringStateMessage(ring),
+            KeyringStateMessage(ring: nil, wantsReply: true),
+            KeyringStateMessage(ring: ring, isFinal: true),
+            KeyringStateMessage(ring: ring),
         ] {
             let bytes = message.encoded()
             func decoded(_ bytes: [UInt8]) -> KeyringStateMessage? {

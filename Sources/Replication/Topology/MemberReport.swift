@@ -38,10 +38,5 @@ package struct MemberReportMessage: DecodablePeerMessage, WireStruct, Equatable 
     package static let layout = WireLayout(Self.init, \.report, \.markers)
 
     var report: MemberReport
-    var markers: [NodeID: ProgressMarker]
-
-    init(_ report: MemberReport, markers: [NodeID: ProgressMarker] = [:]) {
-        self.report = report
-        self.markers = markers
-    }
+    var markers: [NodeID: ProgressMarker] = [:]
 }

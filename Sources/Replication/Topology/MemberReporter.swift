@@ -48,7 +48,7 @@ package struct MemberReporter {
     }
 
     private func send(_ report: MemberReport, to peer: NodeID, _ context: NodeContext) {
-        var message = MemberReportMessage(report)
+        var message = MemberReportMessage(report: report)
         for (member, marker) in context.progress.peers
         where member == peer || !context.isReachable(member) {
             message.markers[member] = marker

@@ -23,6 +23,4 @@ package struct RegisterReply: DecodablePeerMessage, WireStruct, Equatable {
     package static let layout = WireLayout(Self.init, \.votes)
 
     var votes: RegisterVotes?
-
-    init(_ votes: RegisterVotes?) { self.votes = votes }
 }

@@ -157,7 +157,7 @@ package struct TopologyRegister {
                 context.vote(votes)
             }
         }
-        _ = context.send(RegisterReply(votes), envelope.request, to: envelope.sender)
+        _ = context.send(RegisterReply(votes: votes), envelope.request, to: envelope.sender)
     }
 
     package mutating func handleReply(

@@ -14,12 +14,6 @@ package struct KeyringStateMessage: DecodablePeerMessage, WireStruct, Hashable {
     /// Whether this message ends the exchange, so that the receiver must not respond by sending its
     /// own keyring.
     var isFinal = false
-
-    init(_ ring: KeyringMetadata?, wantsReply: Bool = false, isFinal: Bool = false) {
-        self.ring = ring
-        self.wantsReply = wantsReply
-        self.isFinal = isFinal
-    }
 }
 
 extension KeyID: WireStruct {

@@ -78,7 +78,7 @@ extension KeyringSync {
     private mutating func pollPeers(_ query: PendingRequest, _ context: NodeContext) {
         var query = query
         let id = context.nextID()
-        let message = KeyringStateMessage(ring, wantsReply: true)
+        let message = KeyringStateMessage(ring: ring, wantsReply: true)
         for peer in context.peers.all where peer.isReachable {
             if context.send(message, id, to: peer.id) {
                 query.waiting.append(peer.id)
@@ -164,7 +164,7 @@ extension KeyringSync {
             peerKeyrings[peer] = .ring(ring)
             install(ring, cause: "received", context)
         }
-        let state = KeyringStateMessage(self.ring, isFinal: true)
+        let state = KeyringStateMessage(ring: self.ring, isFinal: true)
         _ = context.send(state, request, to: peer)
     }
 
@@ -189,7 +189,7 @@ extension KeyringSync {
         peerKeyrings[peer] = message.ring.map { .ring($0) } ?? .keyless
         let isNewer = message.ring.map { $0.version > ring?.version ?? $0.version } ?? false
         if message.wantsReply || isNewer && !message.isFinal {
-            let state = KeyringStateMessage(ring, isFinal: message.wantsReply && !isNewer)
+            let state = KeyringStateMessage(ring: ring, isFinal: message.wantsReply && !isNewer)
             _ = context.send(state, request, to: peer)
         }
         if !message.isFinal { offerOrWarn(peer, request, context) }
@@ -220,7 +220,7 @@ extension KeyringSync {
     /// keyring itself if the peer is known to have an older one.
     package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         guard ring != nil else { return }
-        _ = context.send(KeyringStateMessage(ring), context.nextID(), to: peer)
+        _ = context.send(KeyringStateMessage(ring: ring), context.nextID(), to: peer)
         _ = offer(to: peer, context.nextID(), context)
     }
 

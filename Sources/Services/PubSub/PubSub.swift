@@ -242,7 +242,7 @@ package struct PubSub {
         _ context: NodeContext
     ) {
         let requestID = context.nextID()
-        let message = SubscribersMessage(query)
+        let message = SubscribersMessage(query: query)
         let peers = (query.fitsInMessage ? reachablePeers(context) : []).filter {
             context.send(message, requestID, to: $0) && !context.isUnresponsive($0)
         }
@@ -526,8 +526,6 @@ package struct SubscribersMessage: DecodablePeerMessage, WireStruct {
     package static let layout = WireLayout(Self.init, \.query)
 
     var query: SubscribersQuery
-
-    init(_ query: SubscribersQuery) { self.query = query }
 }
 
 /// Reply to `SubscribersMessage` with the number of subscribers to each channel or pattern.

@@ -192,7 +192,7 @@ struct ProgressMarkerTests {
         let report = MemberReport(
             settings: MemberSettings(NodeConfiguration()), isInSync: true,
             knowsNonEvictingMember: true, marker: marker, startedFrom: ProgressMarker(boot: 2))
-        let message = MemberReportMessage(report, markers: [Self.peer: marker])
+        let message = MemberReportMessage(report: report, markers: [Self.peer: marker])
         let bytes = message.encoded()
         #expect(bytes.withUnsafeBytes { MemberReportMessage(decoding: $0.bytes) } == message)
         #expect(bytes.dropLast().withUnsafeBytes { MemberReportMessage(decoding: $0.bytes) } == nil)

@@ -307,7 +307,7 @@ extension AntiEntropy {
             return scheduleNextComparison(peer, wasInSync: true, context)
         }
         context.metrics.antiEntropy.rounds += 1
-        sendComparison(MerkleCompareMessage(salt: salt, .root(tree.root)), peer, context) {
+        sendComparison(MerkleCompareMessage(salt: salt, content: .root(tree.root)), peer, context) {
             .comparing($0)
         }
     }
@@ -350,7 +350,7 @@ extension AntiEntropy {
     ) -> MerkleCompareMessage {
         MerkleCompareMessage(
             salt: salt,
-            .leaves(
+            content: .leaves(
                 partitions.filter { tree.isShared($0) }.map {
                     MerkleCompareMessage.Leaf(partition: $0, hash: tree.leaf($0))
                 }))
@@ -828,7 +828,7 @@ extension AntiEntropy {
         exchanges[id]?.isOffering = !offered.isEmpty
         exchanges[id]?.isFetching = !theirs.isEmpty
         if !offered.isEmpty {
-            send(AntiEntropyOfferMessage(offered), in: id, context)
+            send(AntiEntropyOfferMessage(entryIDs: offered), in: id, context)
         }
         if !theirs.isEmpty {
             let partitions = PartitionSet(exchanges[id]?.partitions ?? [])
@@ -1022,7 +1022,8 @@ extension AntiEntropy {
     ) {
         context.metrics.antiEntropy.sentBytes += UInt64(records.count)
         let horizons = HorizonList(snapshots[id]?.partitions.elements ?? [], in: replica.horizons)
-        let body = AntiEntropyFetchReplyMessage(status, horizons).encoded(with: records)
+        let body = AntiEntropyFetchReplyMessage(status: status, horizons: horizons).encoded(
+            with: records)
         _ = context.send(.fetchReply, id.number, body, to: id.peer)
     }
 
@@ -1129,11 +1130,6 @@ package struct ReplicaBehindMessage: DecodablePeerMessage, WireStruct, Equatable
 
     var owner: NodeID
     var partitions: PartitionSet
-
-    init(_ owner: NodeID, _ partitions: PartitionSet) {
-        self.owner = owner
-        self.partitions = partitions
-    }
 }
 
 /// Handling of owners that missed writes. A coordinator that does not own a partition cannot repair
@@ -1157,7 +1153,8 @@ extension AntiEntropy {
             }
             for owner in recipients.keys.sorted() {
                 guard let partitions = recipients[owner] else { continue }
-                if context.send(ReplicaBehindMessage(lagging, partitions), 0, to: owner) {
+                let message = ReplicaBehindMessage(owner: lagging, partitions: partitions)
+                if context.send(message, 0, to: owner) {
                     unreportedLag[lagging]?.subtract(partitions)
                 }
             }

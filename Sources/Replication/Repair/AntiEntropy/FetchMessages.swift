@@ -75,11 +75,6 @@ struct AntiEntropyFetchReplyMessage: RecordPageMessage, WireStruct {
 
     var status: Status
     var horizons: HorizonList
-
-    init(_ status: Status, _ horizons: HorizonList) {
-        self.status = status
-        self.horizons = horizons
-    }
 }
 
 /// Lists the IDs of entries that the sender has and the receiver lacks, so that the receiver can
@@ -89,6 +84,4 @@ package struct AntiEntropyOfferMessage: DecodablePeerMessage, WireStruct, Equata
     package static let layout = WireLayout(Self.init, \.entryIDs)
 
     var entryIDs: [UInt64]
-
-    init(_ entryIDs: [UInt64]) { self.entryIDs = entryIDs }
 }

@@ -42,11 +42,6 @@ package struct MerkleCompareMessage: DecodablePeerMessage, WireStruct, Equatable
 
     var salt: UInt64
     var content: Content
-
-    init(salt: UInt64, _ content: Content) {
-        self.salt = salt
-        self.content = content
-    }
 }
 
 /// Reply to `MerkleCompareMessage`: the roots are equal, the sender's branch hashes if they are

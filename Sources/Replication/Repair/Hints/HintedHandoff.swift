@@ -147,7 +147,8 @@ extension HintedHandoff {
         guard let target = targets[owner], !target.isNotified, context.isReachable(owner) else {
             return
         }
-        if context.send(ReplicaBehindMessage(owner, target.missed), 0, to: owner) {
+        if context.send(ReplicaBehindMessage(owner: owner, partitions: target.missed), 0, to: owner)
+        {
             update(owner) { $0.isNotified = true }
         }
     }
