@@ -1,5 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineStorage
+import GrepvineTransport
 
 /// A snapshot of the state that a node persists beside its log: which records are dead, and the
 /// current metadata records. Loading an older checkpoint is always safe. Deleted records then
@@ -55,38 +56,15 @@ package struct Checkpoint: Hashable, Sendable {
         bytes.write(UInt8((wasSynced ? 1 : 0) | (wasCleanShutdown ? 2 : 0) | (isComplete ? 4 : 0)))
         bytes.write(uint8Prefixed: Array(machineBootID.prefix(255)))
         bytes.write(metadataSequence)
-        bytes.write(UInt32(metadataRecords.count))
-        for record in metadataRecords {
-            bytes.write(UInt32(record.count))
-            bytes.write(raw: record)
-        }
+        metadataRecords.write(to: &bytes)
         bytes.write(nextSerial)
         bytes.write(UInt32(deadRecords.count))
         for (serial, words) in deadRecords.sorted(by: { $0.key < $1.key }) {
             bytes.write(serial)
-            bytes.write(UInt32(words.count))
-            for word in words { bytes.write(word) }
+            words.write(to: &bytes)
         }
         bytes.write(checksum(bytes.bytes))
         return bytes.bytes
-    }
-
-    private static func metadataRecords(_ reader: inout ByteReader) -> [[UInt8]]? {
-        reader.readList(count: reader.readUInt32()) { reader in
-            reader.readUInt32().flatMap { reader.read(count: Int($0)) }.map(Array.init)
-        }
-    }
-
-    private static func deadRecords(_ reader: inout ByteReader) -> [UInt64: [UInt64]]? {
-        guard let count = reader.readUInt32() else { return nil }
-        var deadRecords: [UInt64: [UInt64]] = [:]
-        for _ in 0..<count {
-            guard let serial = reader.readUInt64(), let words = reader.readUInt32(),
-                reader.remaining >= Int(words) * 8
-            else { return nil }
-            deadRecords[serial] = (0..<words).compactMap { _ in reader.readUInt64() }
-        }
-        return deadRecords
     }
 }
 
@@ -97,16 +75,17 @@ extension Checkpoint {
         let content = Array(bytes.dropLast(4))
         var trailer = ByteReader(bytes.suffix(4))
         guard trailer.readUInt32() == checksum(content) else { return nil }
-        var reader = ByteReader(content.dropFirst(Self.magic.count))
-        guard let owner = reader.readNodeID(),
-            let flags = reader.readUInt8(), let bootID = reader.readUInt8Prefixed(),
-            let metadataSequence = reader.readUInt64(),
-            let metadataRecords = Self.metadataRecords(&reader),
-            let nextSerial = reader.readUInt64(), let deadRecords = Self.deadRecords(&reader),
-            reader.remaining == 0
+        var rest = content.span.bytes.extracting(droppingFirst: Self.magic.count)
+        guard let owner = try? rest.read(NodeID.self), let flags = try? rest.read(UInt8.self),
+            let length = try? rest.read(UInt8.self),
+            let bootID = try? rest.read(count: Int(length), { [UInt8](copying: $0) }),
+            let metadataSequence = try? rest.read(UInt64.self),
+            let metadataRecords = try? rest.read([[UInt8]].self),
+            let nextSerial = try? rest.read(UInt64.self),
+            let deadRecords = try? rest.read([UInt64: [UInt64]].self), rest.isEmpty
         else { return nil }
         self.init(
-            owner: owner, machineBootID: Array(bootID),
+            owner: owner, machineBootID: bootID,
             wasSynced: flags & 1 != 0, wasCleanShutdown: flags & 2 != 0, isComplete: flags & 4 != 0,
             metadataRecords: metadataRecords, metadataSequence: metadataSequence,
             deadRecords: deadRecords, nextSerial: nextSerial)

@@ -57,8 +57,7 @@ enum MetadataRecord: Hashable {
         case .provisional(let key):
             bytes.write(10 as UInt8)
             bytes.write(raw: key.bytes)
-        case .progress(let marker, let member):
-            bytes.write(case: 6, member, marker)
+        case .progress(let marker, let member): bytes.write(case: 6, member, marker)
         case .logEnd(let position):
             bytes.write(7 as UInt8)
             position.encode(into: &bytes)
@@ -66,15 +65,11 @@ enum MetadataRecord: Hashable {
             bytes.write(8 as UInt8)
             bytes.write(raw: root.encoded())
         case .evictions: bytes.write(4 as UInt8)
-        case .evictionsUpTo(let clock):
-            bytes.write(9 as UInt8)
-            bytes.write(clock.rawValue)
+        case .evictionsUpTo(let clock): bytes.write(case: 9, clock)
         case .evictedRecords(let notices):
             bytes.write(13 as UInt8)
             bytes.write(raw: notices)
-        case .clock(let clock):
-            bytes.write(5 as UInt8)
-            bytes.write(clock.rawValue)
+        case .clock(let clock): bytes.write(case: 5, clock)
         }
         return bytes.bytes
     }
