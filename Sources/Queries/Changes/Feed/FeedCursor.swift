@@ -50,11 +50,7 @@ package struct FeedCursor: Equatable {
 
     func encoded(cluster: NodeID) -> String {
         var body = ByteWriter(capacity: 64 + 65 * sources.count)
-        body.write(Self.format)
-        body.write(epoch)
-        body.write(UInt64(bitPattern: readAt.milliseconds))
-        body.write(lastFlush)
-        body.write(UInt8(clamping: startIntersection))
+        body.write(case: Self.format, epoch, readAt, lastFlush, UInt8(clamping: startIntersection))
         for source in sources {
             body.write(source.node)
             body.write(source.position.journal, source.position.offset)
@@ -74,41 +70,29 @@ extension FeedCursor {
     init(_ text: String, cluster: NodeID) throws(GrepvineFailure) {
         guard text.utf8.count <= Self.maxLength, let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
-        var reader = ByteReader(body)
-        guard reader.readUInt8() == Self.format, let epoch = reader.readUInt64(),
-            let time = reader.readUInt64().map({ GrepvineTime(milliseconds: Int64(bitPattern: $0)) }
-            ),
-            let flush = reader.readVersion(), let intersection = reader.readUInt8()
-        else { throw Self.invalid }
-        self.init(
-            epoch: epoch, readAt: time, lastFlush: flush, startIntersection: Int(intersection))
-        while reader.remaining > 0 {
-            guard let source = Self.readSource(&reader),
-                sources.last.map({ $0.node < source.node }) ?? true
-            else { throw Self.invalid }
-            sources.append(source)
+        var rest = body.span.bytes
+        guard let cursor = try? Self.read(from: &rest) else { throw Self.invalid }
+        self = cursor
+    }
+
+    private static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        guard try body.read(UInt8.self) == format else { throw MalformedMessage() }
+        var cursor = try Self(
+            epoch: body.read(), readAt: body.read(), lastFlush: body.read(),
+            startIntersection: Int(body.read(UInt8.self)))
+        while !body.isEmpty {
+            var source = try Source(
+                node: body.read(), position: body.read(), firstOffset: body.read(),
+                enteredAt: .start, priorClock: body.read())
+            (source.enteredAt, source.coverageVersion) = try (body.read(), body.read())
+            let flags = try body.read(UInt8.self)
+            (source.wasTrimmed, source.isFromStart) = (flags & 1 != 0, flags & 2 != 0)
+            if flags & 4 != 0 { source.unproven = try body.read(PartitionSet.self) }
+            guard flags < 8, source.position.journal != 0,
+                cursor.sources.last.map({ $0.node < source.node }) ?? true
+            else { throw MalformedMessage() }
+            cursor.sources.append(source)
         }
-    }
-
-    private static func readSource(_ reader: inout ByteReader) -> Source? {
-        guard let node = reader.readNodeID(),
-            let journal = reader.readUInt64(), journal != 0, let offset = reader.readUInt64(),
-            let first = reader.readUInt64(), let clock = reader.readUInt64(),
-            let enteredAt = reader.readInstant(), let version = reader.readInstant(),
-            let flags = reader.readUInt8(), flags < 8,
-            let unproven = flags & 4 == 0 ? PartitionSet() : PartitionSet(reading: &reader)
-        else { return nil }
-        return Source(
-            node: node,
-            position: JournalPosition(journal: journal, offset: offset), firstOffset: first,
-            enteredAt: enteredAt, priorClock: HybridTimestamp(rawValue: clock),
-            coverageVersion: version, unproven: unproven, isFromStart: flags & 2 != 0,
-            wasTrimmed: flags & 1 != 0)
-    }
-}
-
-extension ByteReader {
-    fileprivate mutating func readInstant() -> Instant? {
-        readUInt64().map { Instant(nanoseconds: Int64(bitPattern: $0)) }
+        return cursor
     }
 }
