@@ -4,7 +4,6 @@ package import GrepvineReplication
 package import GrepvineScan
 import GrepvineSearch
 import GrepvineStorage
-import GrepvineTransport
 
 /// Coordinates cluster-wide greps for clients, and runs searches of this node's data for any
 /// coordinator.

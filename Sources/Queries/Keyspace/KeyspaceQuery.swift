@@ -1,6 +1,5 @@
 import GrepvineDistCore
 import GrepvineReplication
-import GrepvineStorage
 
 /// A count, a page of keys or the statistics of a prefix, while its owners are being asked. An owner
 /// answers for its share in one or more steps.

@@ -1,6 +1,5 @@
 package import GrepvineDistCore
 package import GrepvineReplication
-import GrepvineTransport
 
 /// Asks members for the reports that `grepvine status` gets from each of them directly.
 package struct StatusQueries {

@@ -1,6 +1,5 @@
 package import GrepvineDistCore
 package import GrepvineGossip
-import GrepvineStorage
 package import GrepvineTransport
 
 /// Applies membership changes to the context.
