@@ -95,8 +95,20 @@ extension RecordTime: WireValue {
     }
 }
 
-extension GrepPosition: WireStruct {
-    package static let layout = WireLayout(Self.init, \.key, \.rank, \.line, \.matchingLines)
+extension GrepPosition: WireValue {
+    package func write(to body: inout ByteWriter) {
+        key.write(to: &body)
+        rank.write(to: &body)
+        line.write(to: &body)
+        matchingLines.write(to: &body)
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        // Unlike other keys, this one may be empty: that position precedes all documents.
+        let length = Int(try body.read(UInt16.self))
+        let key = try body.read(count: length) { GrepvineKey([UInt8](copying: $0)) }
+        return try Self(key: key, rank: body.read(), line: body.read(), matchingLines: body.read())
+    }
 }
 
 extension SearchStats: WireValue {

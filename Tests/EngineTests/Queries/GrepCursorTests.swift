@@ -36,7 +36,10 @@ struct GrepCursorTests {
                 key: GrepvineKey([UInt8](repeating: 9, count: GrepvineKey.maxLength)), line: 1 << 48
             ),
             notBefore: GrepvineTime(milliseconds: 1_700_000_000_000))
-        for cursor in [Self.cursor, longest, GrepCursor(GrepPosition(key: "k"), notBefore: nil)] {
+        let shortest = [GrepvineKey([]), "k"].map {
+            GrepCursor(GrepPosition(key: $0), notBefore: nil)
+        }
+        for cursor in [Self.cursor, longest] + shortest {
             let text = cursor.encoded(for: Self.query, cluster: Self.cluster)
             #expect(text.utf8.count <= GrepQuery.maxCursorLength)
             var query = Self.query
