@@ -120,7 +120,7 @@ struct NonOwnerCoordinatorTests {
     /// Delivers the topology of the next epoch, in which every preference list has changed.
     private func receiveNextTopology() throws {
         let topology = try #require(Self.topology(Self.epoch + 1, order: [3, 2, 1]))
-        receive(.topology, 1, Response.topology(topology).encoded(), from: Self.owners[0])
+        receive(.topology, 1, TopologyMessage(topology).encoded(), from: Self.owners[0])
     }
 
     @Test("a write that the owners reject for its epoch is sent again in the next one (M1)")
@@ -189,7 +189,7 @@ struct NonOwnerCoordinatorTests {
     func topologies() throws {
         for epoch in [4, 6, 5] as [UInt64] {
             let topology = try #require(Self.topology(epoch))
-            let body = Response.topology(topology).encoded()
+            let body = TopologyMessage(topology).encoded()
             receive(.topology, epoch, body, from: Self.owners[0])
         }
         #expect(test.topology?.epoch == 6)
