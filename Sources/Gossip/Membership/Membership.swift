@@ -665,12 +665,12 @@ package struct Membership: Sendable {
         let nacks = configuration.lifeguard.contains(.probe)
         let relay = ProbeTracker.Relay(
             nonce: random.next(), origin: origin.address, originNonce: nonce,
-            limit: isVerified(origin) ? configuration.maxPacketSize : origin.size / 4,
+            limit: min(configuration.maxPacketSize, isVerified(origin) ? .max : origin.size / 4),
             nackAt: nacks ? now + configuration.probeTimeout * 4 / 5 : nil)
         probing.relay(relay)
         send(
             pingMessage(relay.nonce, target), to: peer.address, about: target,
-            limit: isVerified(origin) ? configuration.maxPacketSize : origin.size / 2)
+            limit: min(configuration.maxPacketSize, isVerified(origin) ? .max : origin.size / 2))
     }
 
     /// Applies a membership update from a peer, disseminates any change and reports it to the
