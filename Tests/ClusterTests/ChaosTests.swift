@@ -28,12 +28,12 @@ extension ClusterTests {
             }
         }
 
-        private static func metric(
-            _ cluster: ProcessCluster, _ index: Int, _ name: String
-        ) throws -> Int {
-            let lines = try cluster.http(index, "/metrics").body.split(separator: "\n")
-            let line = try #require(lines.first { $0.hasPrefix("grepvine_chaos_\(name) ") })
-            return try #require(line.split(separator: " ").last.flatMap { Int($0) })
+        /// Returns one of the counts that `chaos show` prints for the first node.
+        private static func count(_ name: String, in cluster: ProcessCluster) async throws -> Int {
+            let output = try await chaos(cluster, 0, ["show", "--json"]).output
+            let report = try JSONSerialization.jsonObject(with: Data(output.utf8))
+            let counts = (report as? [String: Any])?["counts"] as? [String: Int]
+            return try #require(counts?[name], "\(output)")
         }
 
         /// Returns the liveness of each member, by name, as one node sees it.
@@ -65,14 +65,13 @@ extension ClusterTests {
             }
         }
 
-        @Test("without --enable-chaos a node rejects chaos commands and has no chaos metrics")
+        @Test("without --enable-chaos a node rejects chaos commands")
         func off() async throws {
             try await ProcessCluster.run(1) { cluster in
                 let tool = try await Self.chaos(cluster, 0, ["show"])
                 #expect(tool.code == 2)
                 #expect(
                     tool.output.contains("chaos is off: start the node with --enable-chaos"))
-                #expect(!(try cluster.http(0, "/metrics").body.contains("grepvine_chaos")))
                 #expect(!cluster.log(0).contains("chaos"))
             }
         }
@@ -101,7 +100,7 @@ extension ClusterTests {
                     }
                 }
                 #expect(try Self.write(cluster, 200..<400) == 0)
-                try #require(try Self.metric(cluster, 0, "dropped_total") > 0)
+                try #require(try await Self.count("dropped", in: cluster) > 0)
                 try await Self.apply(cluster, [0, 1], ["heal"])
                 for index in 0..<3 {
                     try await eventually("n\(index + 1) sees three alive") {
@@ -148,8 +147,8 @@ extension ClusterTests {
                 for start in stride(from: 0, to: 500, by: 5) {
                     #expect(try Self.write(cluster, start..<start + 5) == 0)
                 }
-                #expect(try Self.metric(cluster, 0, "dropped_total") > 5)
-                #expect(try Self.metric(cluster, 0, "duplicated_total") > 0)
+                #expect(try await Self.count("dropped", in: cluster) > 5)
+                #expect(try await Self.count("duplicated", in: cluster) > 0)
                 // Under this loss, a long pipeline of reads can take as long as their timeout.
                 try Self.read(cluster, 1, 0..<10)
                 try await Self.apply(cluster, [0, 1, 2], ["heal"])
@@ -175,10 +174,10 @@ extension ClusterTests {
                 }
                 #expect(cluster.log(0).contains("chaos-ended"))
                 try await eventually("no delayed frames remain") {
-                    try Self.metric(cluster, 0, "held_bytes") == 0
+                    try await Self.count("queued_bytes", in: cluster) == 0
                 }
-                #expect(try Self.metric(cluster, 0, "delayed_total") >= 20)
-                #expect(try Self.metric(cluster, 0, "overflowed_total") == 0)
+                #expect(try await Self.count("delayed", in: cluster) >= 20)
+                #expect(try await Self.count("overflowed", in: cluster) == 0)
                 #expect(!(0..<3).contains { cluster.log($0).contains("member-died") })
             }
         }

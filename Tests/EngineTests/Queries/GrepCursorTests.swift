@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReplication
 import GrepvineTransport
 import Testing
 
@@ -68,11 +69,17 @@ struct GrepCursorTests {
     }
 
     @Test("a correctly sealed cursor with a number that could overflow a sum is rejected")
-    func hugeNumbers() {
-        for (line, count) in [(Int.max, 1), (1, Int.max)] {
-            let position = GrepPosition(key: "k", line: line, matchingLines: count)
-            let text = GrepCursor.text(at: position, of: Self.query, cluster: Self.cluster)
-            #expect(Self.failure(text) == GrepCursor.invalid)
+    func hugeNumbers() throws {
+        let position = GrepPosition(key: "k", line: 1, matchingLines: 1)
+        let seal = CursorSeal("grepvine grep cursor", cluster: Self.cluster)
+        let text = GrepCursor.text(at: position, of: Self.query, cluster: Self.cluster)
+        let body = try #require(seal.body(of: text))
+        #expect(Self.failure(seal.text(of: body)) == nil)
+        // The encoder writes no such number. Two times of eight bytes follow these two fields.
+        for end in [body.count - 24, body.count - 16] {
+            var forged = body
+            forged[end - 1] = 0x7f
+            #expect(Self.failure(seal.text(of: forged)) == GrepCursor.invalid)
         }
     }
 

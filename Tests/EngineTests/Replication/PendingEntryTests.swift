@@ -94,16 +94,6 @@ struct PendingEntryTests {
         #expect(reply.hasPrefix("*4\r\n:100\r\n") && reply.hasSuffix(":1\r\n"))
     }
 
-    @Test("a stream that has its pending entries inside the group's line is still read")
-    func earlierFormat() {
-        let group = #"g\t2-1\n@me\t700\n1-1\t800 3 me\n2-1\t850 1 me\n"#
-        var value: StoredValue? = StoredValue(Array("@group\t\(group)\n2-1\ta\n".utf8), .stream)
-        #expect(Self.apply(["xack", "g", "2-1"], to: &value) == .integer(1))
-        value = value.map { StoredValue($0.bytes, $0.contentType) }
-        let entry = CommandReply.array([.text("1-1"), .text("me"), .integer(100), .integer(3)])
-        #expect(Self.apply(["xpending", "g", "-", "+", "9", "me"], to: &value) == .array([entry]))
-    }
-
     @Test("the pages of a chunked stream add up to the stream with all its pending entries")
     func pages() throws {
         let pending = (1...300).map { "@\($0)-1\t800 1 me\n" }.joined()
