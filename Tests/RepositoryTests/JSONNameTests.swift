@@ -2,10 +2,11 @@ import Testing
 
 @Suite("JSON names")
 struct JSONNameTests {
-    /// The files in which a standard dictates the names: MCP, OTLP, OpenAPI and JSON Schema.
+    /// The files in which a standard dictates the names: MCP, OTLP, OpenAPI, JSON Schema and Redis.
     private static let standards = [
         "HTTP/MCP/MCPCall", "HTTP/MCP/MCPServer", "HTTP/MCP/MCPTool", "HTTP/OpenAPIDocument",
-        "grepvine/Tracing/OTLPEncoder",
+        "grepvine/Tracing/OTLPEncoder", "Frontends/Redis/Commands/ACLSubcommands",
+        "Frontends/Redis/Commands/ClusterCommands",
     ].map { "Sources/\($0).swift" }
 
     /// Returns the names in calls of `JSONWriter`, and the keys in literals such as `"a": .text(b)`

@@ -52,7 +52,7 @@ struct HTTPGrepTests {
                 "{\"pattern\":\"NEEDLE\",\"ignorecase\":true,\"files\":true,\"word\":false}"
             ),
             (
-                "pattern=fourcontext=1&prefix=b/%C3%A9&word=0",
+                "pattern=four&context=1&prefix=b/%C3%A9&word=0",
                 "{\"pattern\":\"four\",\"context\":1,\"prefix\":\"b/\\u00e9\"}"
             ),
             (
