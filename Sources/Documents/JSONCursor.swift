@@ -13,8 +13,8 @@ import GrepvineDistCore
     private(set) var index = 0
     private var status = Status.plain
 
-    /// What the last string was like, or why the cursor has failed. Both share one byte, so that
-    /// the reasons cost a valid text nothing.
+    /// Whether the last string had escapes, or the reason for a failure. Both share one byte, so
+    /// that error reporting does not slow down valid input.
     private enum Status: String {
         case plain, escaped
         case noValue = "expected a value"

@@ -58,7 +58,7 @@ package enum Simulation {
         var violations = simulator.checker.violations + simulator.violations
         let broken = simulator.invariants.first
         if simulator.invariants.hasEndedRun, let broken {
-            // What the checks say about a cluster that has stopped is only a consequence.
+            // The final checks would fail only because the assertion has stopped the run.
             violations =
                 simulator.checker.violations
                 + simulator.violations.prefix { $0 != broken.description } + [broken.description]

@@ -5,8 +5,8 @@ import GrepvineReplication
 import GrepvineServices
 import GrepvineTransport
 
-/// Decides who a Redis client is, whether each of its commands may run on this node (rule U1), and
-/// what it may see. Both routes of a `RedisConnection` start here.
+/// Authenticates a Redis client, and checks the permissions (rule U1), arity and redirection of
+/// each command. Both routes of a `RedisConnection` start here.
 ///
 /// It is noncopyable so that the check of each command borrows it, and retains nothing.
 struct AdmissionGate: ~Copyable {
@@ -20,7 +20,7 @@ struct AdmissionGate: ~Copyable {
 
     /// The error reply to a command that may not run.
     struct Refusal: Error {
-        /// What becomes of the client's MULTI block, if it has one.
+        /// The effect of the refusal on the client's open MULTI block, if any.
         enum Effect { case none, abortsBlock, discardsBlock }
 
         let text: String
@@ -35,7 +35,7 @@ struct AdmissionGate: ~Copyable {
         case loggingIn(UInt64, HelloOptions?)
     }
 
-    /// What the client's state means for its next command.
+    /// The route and checks that the client's next command needs.
     private enum Mode {
         case fast
         /// Even GET and SET go through the command table.

@@ -10,7 +10,7 @@ struct PartitionFanOut {
     /// The owners that must answer for each partition.
     enum Coverage { case oneOwner, allOwners, quorum }
 
-    /// What happens to a partition whose owners have all been tried.
+    /// The policy for a partition whose owners have all been tried.
     enum Fallback {
         /// Stale owners are tried again for this long, since the writes that they lack are usually
         /// in flight. Then their data is accepted, and the partition is reported as stale.

@@ -6,7 +6,7 @@ import GrepvineStorage
 /// intents, which are Paxos promises that cannot be preempted, and then writes all of its changes
 /// or none. The object is reused for later transactions, so events name it by its `id`.
 final class RunningTransaction {
-    /// What the transaction waits for.
+    /// The stage of a transaction. Each case names the event for which it waits.
     enum Stage {
         /// Its turn in the `TransactionQueue`, or the end of the group that it follows.
         case queued(followsFailure: Bool)
@@ -28,7 +28,7 @@ final class RunningTransaction {
         case writing(WriteTarget, Changes, Progress<Record>)
     }
 
-    /// What a transaction writes, in this order. It skips what it does not need.
+    /// The kinds of record that a transaction writes, in order. Any of them may be absent.
     enum WriteTarget {
         /// The new chunks of large collections.
         case chunks
@@ -67,7 +67,7 @@ final class RunningTransaction {
         init(_ writes: TransactionWrites) { self.writes = writes }
     }
 
-    /// What outlasts an attempt.
+    /// State that is kept across attempts.
     struct History {
         /// Number of restarts after conflicts.
         var conflicts = 0
