@@ -218,15 +218,17 @@ struct ComputeTests {
         }
     }
 
-    @Test("a long computation replaces its fence and still stores its result")
+    @Test("a long computation replaces its placeholder and still stores its result")
     func longComputation() async throws {
         try await withClients { first, second in
             let work = Gated("v")
             let call = work.call(first)
             await work.starts.count(1)
-            let fence = try await second.execute(AtomicCommand(.inspect), on: "k", nil).version
+            let placeholder = try await second.execute(AtomicCommand(.inspect), on: "k", nil)
+                .version
             try await until {
-                try await second.execute(AtomicCommand(.inspect), on: "k", nil).version > fence
+                try await second.execute(AtomicCommand(.inspect), on: "k", nil).version
+                    > placeholder
             }
             work.gate.add(())
             #expect(try await call.value == "v")

@@ -85,7 +85,7 @@ struct LivenessTests {
                 node.onRequest { _ in .reply(.atomic(.ok, FakeCluster.version)) }
             }
             cluster.nodes[0].onRequest { _ in .hold }
-            async let step = client.execute(AtomicCommand(ComputeCommand.fence), on: key, nil)
+            async let step = client.execute(AtomicCommand(ComputeCommand.placeholder), on: key, nil)
             await cluster.nodes[0].data(sent + 1)
             cluster.nodes[0].hang()
             let reply = try await step.reply

@@ -222,7 +222,7 @@ struct RPCAccessTests {
             try node.client(Self.team), try node.client(["+@all", "%R~team/*"])
         )
         let steps: [ComputeCommand] = [
-            .inspect, .fence, .fill(ifVersion: .zero, nil), .release(holder: 1, nil),
+            .inspect, .placeholder, .fill(ifVersion: .zero, nil), .release(holder: 1, nil),
             .acquire(holder: 1, ttl: .seconds(1), replacing: nil),
         ]
         for step in steps {

@@ -81,8 +81,9 @@ private struct BatchComputation<Value: Sendable>: Sendable {
             try tolerate(failure)
             (replaced, absent) = ([:], [])
         }
-        let fences = try await send(absent.map { ($0, .sharedFence) }, accepting: [.ok, .null])
-        let renewal = Task { await renew(fences) }
+        let placeholders = try await send(
+            absent.map { ($0, .sharedPlaceholder) }, accepting: [.ok, .null])
+        let renewal = Task { await renew(placeholders) }
         defer { renewal.cancel() }
         client.instruments?.increment(.computations)
         let computed = try await client.within(nil) { try await compute(missing) }
@@ -97,16 +98,18 @@ private struct BatchComputation<Value: Sendable>: Sendable {
         guard client.computes(despite: failure) else { throw failure }
     }
 
-    /// Replaces the fences every second until the task is cancelled, and returns the latest ones.
-    private func renew(_ fences: Versions) async -> Versions {
-        var fences = fences
-        while !fences.isEmpty, (try? await Task.sleep(for: ComputeCommand.maxFenceAge)) != nil {
-            let steps = fences.map { ($0, ComputeCommand.fill(ifVersion: $1, nil)) }
-            // Cancellation must not lose the versions of fences that have been written.
+    /// Replaces the placeholders every second until it is cancelled, and returns the latest ones.
+    private func renew(_ placeholders: Versions) async -> Versions {
+        var placeholders = placeholders
+        while !placeholders.isEmpty,
+            (try? await Task.sleep(for: ComputeCommand.maxPlaceholderAge)) != nil
+        {
+            let steps = placeholders.map { ($0, ComputeCommand.fill(ifVersion: $1, nil)) }
+            // Cancellation must not lose the versions of placeholders that have been written.
             let renewed = try? await Task { try await send(steps) }.value
-            fences.merge(renewed ?? [:]) { $1 }
+            placeholders.merge(renewed ?? [:]) { $1 }
         }
-        return fences
+        return placeholders
     }
 
     private func store(

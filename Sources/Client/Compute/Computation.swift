@@ -24,8 +24,8 @@ struct Computation<Value: Sendable>: Sendable {
     private let holder = UInt64.random(in: 0 ... .max)
     /// Whether the lease record may name `holder`.
     private(set) var mayHoldLease = false
-    /// The fence of the "not found" result that the lease record held at the last attempt.
-    var notFoundFence: GrepvineVersion?
+    /// The placeholder of the "not found" result that the lease record held at the last attempt.
+    var notFoundPlaceholder: GrepvineVersion?
     /// The generations of the tags from before `compute` started.
     var generations: [GrepvineVersion] = []
 
@@ -92,7 +92,7 @@ struct Computation<Value: Sendable>: Sendable {
         do {
             guard try await isStale(inspect(.inspect)) else { return }
             var leasedAt = try await acquire()
-            if notFoundFence != nil { leasedAt = try await acquire() }
+            if notFoundPlaceholder != nil { leasedAt = try await acquire() }
             if let leasedAt {
                 let state = try await inspect(.inspect)
                 if isStale(state) {
@@ -148,13 +148,13 @@ struct Computation<Value: Sendable>: Sendable {
             return try await isNotFound(state) ? notFound(state) : nil
         }
         // The previous holder may have stored its value since the key was inspected.
-        let fence = try await inspect(.fence)
-        if fence.hasValue {
+        let placeholder = try await inspect(.placeholder)
+        if placeholder.hasValue {
             let (outcome, version) = try await read()
-            guard outcome == nil, version == fence.version else { return outcome }
+            guard outcome == nil, version == placeholder.version else { return outcome }
         }
         generations = try await client.generations(of: policy.tags)
-        return await run(from: fence, leasedAt: leasedAt, detach: detach)
+        return await run(from: placeholder, leasedAt: leasedAt, detach: detach)
     }
 
     private func notFound(_ state: KeyState) -> Outcome {
@@ -162,7 +162,7 @@ struct Computation<Value: Sendable>: Sendable {
     }
 
     private func isNotFound(_ state: KeyState) async throws -> Bool {
-        guard policy.notFoundTTL != nil, notFoundFence == state.version else { return false }
+        guard policy.notFoundTTL != nil, notFoundPlaceholder == state.version else { return false }
         let entries = try await client.get(policy.tags.keys(toCheck: [key]), consistency: .quorum)
         return policy.tags.isCurrent(state.version, of: key, in: entries)
     }
@@ -195,8 +195,8 @@ extension Computation {
 
     /// Runs `compute` while renewing the lease, and stores the result if the key is unchanged.
     ///
-    /// The loss of the lease does not end the computation. A successor writes its own fence or its
-    /// own value, after which this holder can store nothing.
+    /// The loss of the lease does not end the computation. A successor writes its own placeholder
+    /// or its own value, after which this holder can store nothing.
     ///
     /// - Parameter detach: Nil for a refresh, which ends as soon as its result is outdated.
     mutating func run(from state: KeyState, leasedAt: Instant, detach: FlightTable.Detach?) async
@@ -210,7 +210,7 @@ extension Computation {
             renewal.cancel()
         }
         let start = SystemClock.instant()
-        var (state, fencedAt, isOutdated) = (state, state.hasValue ? nil : state.sentAt, false)
+        var (state, placedAt, isOutdated) = (state, state.hasValue ? nil : state.sentAt, false)
         while true {
             let check =
                 SystemClock.instant() + Self.interval(since: start, within: Self.checkIntervals)
@@ -225,7 +225,7 @@ extension Computation {
             guard SystemClock.instant() < start + timeLimit else {
                 return Outcome(timeLimitFailure)
             }
-            guard !isOutdated, await !isUnchanged(&state, &fencedAt) else { continue }
+            guard !isOutdated, await !isUnchanged(&state, &placedAt) else { continue }
             isOutdated = true
             client.instruments?.increment(.unstoredComputations)
             renewal.cancel()
@@ -240,22 +240,23 @@ extension Computation {
         return policy.tags.generations(in: entries) == generations
     }
 
-    /// Checks the tags and the key's version, and replaces a fence before it can be purged. Returns
-    /// true if the cluster does not reply, because `store` checks both again.
-    private func isUnchanged(_ state: inout KeyState, _ fencedAt: inout Instant?) async -> Bool {
+    /// Checks the tags and the key's version, and replaces a placeholder before it can be purged.
+    /// Returns true if the cluster does not reply, because `store` checks both again.
+    private func isUnchanged(_ state: inout KeyState, _ placedAt: inout Instant?) async -> Bool {
         let checkedAt = SystemClock.instant()
         guard let areTagsUnchanged = try? await areTagsUnchanged() else { return true }
         guard areTagsUnchanged else { return false }
-        let age = fencedAt.map { SystemClock.instant() - $0 } ?? ComputeCommand.maxFenceAge
-        if !state.hasValue, age >= ComputeCommand.maxFenceAge {
+        let age = placedAt.map { SystemClock.instant() - $0 } ?? ComputeCommand.maxPlaceholderAge
+        if !state.hasValue, age >= ComputeCommand.maxPlaceholderAge {
             guard let step = try? await send(.fill(ifVersion: state.version, nil)) else {
                 return true
             }
             guard step.reply == .ok else { return false }
-            (state.version, state.sentAt, fencedAt) = (step.version, checkedAt, step.sentAt)
+            (state.version, state.sentAt, placedAt) = (step.version, checkedAt, step.sentAt)
             return true
         }
-        guard let current = try? await inspect(.inspect, timeout: ComputeCommand.maxFenceAge) else {
+        guard let current = try? await inspect(.inspect, timeout: ComputeCommand.maxPlaceholderAge)
+        else {
             return true
         }
         guard current.version == state.version else { return false }
@@ -283,7 +284,7 @@ extension Computation {
                         consistency: .quorum)
                 }
                 if let notFoundTTL {
-                    await release(leaving: .init(fence: step.version, ttl: notFoundTTL))
+                    await release(leaving: .init(placeholder: step.version, ttl: notFoundTTL))
                 }
                 return Outcome(value, validAt: checkedAt)
             } catch {
@@ -305,7 +306,7 @@ extension Computation {
 extension Computation {
     private var leaseTTL: Duration { client.configuration.computeLeaseTTL }
 
-    /// Sends `inspect` or `fence`.
+    /// Sends `inspect` or `placeholder`.
     func inspect(_ command: ComputeCommand, timeout: Duration? = nil) async throws -> KeyState {
         let step = try await send(command, timeout: timeout)
         var state = KeyState(version: step.version, hasValue: false, sentAt: step.sentAt)
@@ -318,10 +319,11 @@ extension Computation {
     /// Tries to take the lease, and returns when the request was sent if it succeeded.
     mutating func acquire() async throws -> Instant? {
         mayHoldLease = true
-        let step = try await send(.acquire(holder: holder, ttl: leaseTTL, replacing: notFoundFence))
-        (mayHoldLease, notFoundFence) = (step.reply == .ok, nil)
+        let step = try await send(
+            .acquire(holder: holder, ttl: leaseTTL, replacing: notFoundPlaceholder))
+        (mayHoldLease, notFoundPlaceholder) = (step.reply == .ok, nil)
         if case .bytes(let text) = step.reply {
-            notFoundFence = GrepvineVersion(String(decoding: text, as: UTF8.self))
+            notFoundPlaceholder = GrepvineVersion(String(decoding: text, as: UTF8.self))
         }
         return mayHoldLease ? step.sentAt : nil
     }

@@ -186,7 +186,7 @@ extension PendingCall {
 
     var isRead: Bool { isReadOnlyCommand || request.isRead }
 
-    /// Whether the call may be applied twice. A computation's lease and fence make its steps safe.
+    /// Whether the call may be applied twice. Leases and placeholders make compute steps safe.
     var isRepeatable: Bool {
         guard !isRead, case .atomic(_, let command) = request else { return isRead }
         return !command.isLock && ComputeCommand(command.arguments) != nil

@@ -28,14 +28,14 @@ extension AtomicCommand {
             StoredValue(Array(text.utf8), .system, expiry: context.now + ttl)
         }
         switch command {
-        case .sharedFence where value == nil && context.version?.isSharedFence == true:
+        case .sharedPlaceholder where value == nil && context.version?.isSharedPlaceholder == true:
             return .null
-        case .inspect, .fence, .sharedFence:
+        case .inspect, .placeholder, .sharedPlaceholder:
             guard let value else { return command == .inspect ? .null : .ok }
             return .integer(value.expiry.map { max(0, ($0 - context.now).wholeMilliseconds) } ?? -1)
         case .fill(let version, let new):
-            // Once a value has expired, only a version that counts as a fence shows every delete.
-            guard context.version == version, value != nil || version.mayBeFence,
+            // Once a value has expired, only a possible placeholder shows every delete.
+            guard context.version == version, value != nil || version.mayBePlaceholder,
                 !version.isUpperBound
             else { return .null }
             guard value?.contentType.isCollection != true else { throw .wrongType }
@@ -52,7 +52,7 @@ extension AtomicCommand {
             value = record("\(holder)", ttl)
         case .release(let holder, let result):
             guard value?.bytes == Array("\(holder)".utf8) else { return .null }
-            value = result.map { record("\($0.fence)", $0.ttl) }
+            value = result.map { record("\($0.placeholder)", $0.ttl) }
         }
         return .ok
     }
@@ -61,10 +61,10 @@ extension AtomicCommand {
 extension GrepvineVersion {
     /// Whether a computation may depend on this version of a key without a value. A delete then
     /// writes a new tombstone although the key is missing (rule C7). This includes the version
-    /// that stands for an eviction, which can hide a fence.
-    package var mayBeFence: Bool { isReadModifyWrite }
+    /// that stands for an eviction, which can hide a placeholder.
+    package var mayBePlaceholder: Bool { isReadModifyWrite }
 
-    fileprivate var isSharedFence: Bool { mayBeFence && !isUpperBound }
+    fileprivate var isSharedPlaceholder: Bool { mayBePlaceholder && !isUpperBound }
 }
 
 extension StoredValue {

@@ -7,17 +7,17 @@ package enum ComputeCommand: Hashable, Sendable {
     /// Replies with the value's remaining time to live in milliseconds, -1 if it has no expiry, or
     /// null if the key has no value.
     case inspect
-    /// Writes a new tombstone, the *fence*, and replies OK if the key has no value. Otherwise
+    /// Writes a new tombstone, the *placeholder*, and replies OK if the key has no value. Otherwise
     /// replies like `inspect`.
-    case fence
-    /// Like `fence`, but replies null and keeps a fence that is already there.
+    case placeholder
+    /// Like `placeholder`, but replies null and keeps a placeholder that is already there.
     /// Computations without a lease could otherwise keep each other from storing.
-    case sharedFence
+    case sharedPlaceholder
     /// Replaces the key's record and replies OK if it still has this version, and else replies
-    /// null. Without a value, writes a new fence.
+    /// null. Without a value, writes a new placeholder.
     case fill(ifVersion: GrepvineVersion, Value?)
     /// Takes or extends the lease and replies OK. Replies null if another holder has it, or with
-    /// the fence of a "not found" result other than `replacing`.
+    /// the placeholder of a "not found" result other than `replacing`.
     case acquire(holder: UInt64, ttl: Duration, replacing: GrepvineVersion?)
     /// Extends the lease and replies OK if the holder still has it, and else replies null.
     case renew(holder: UInt64, ttl: Duration)
@@ -41,13 +41,13 @@ package enum ComputeCommand: Hashable, Sendable {
         }
     }
 
-    /// A "not found" result. It is valid until it expires or the key's version is not `fence`.
+    /// A "not found" result. It is valid until it expires or `placeholder` is replaced.
     package struct NotFound: Hashable, Sendable {
-        package let fence: GrepvineVersion
+        package let placeholder: GrepvineVersion
         package let ttl: Duration
 
-        package init(fence: GrepvineVersion, ttl: Duration) {
-            self.fence = fence
+        package init(placeholder: GrepvineVersion, ttl: Duration) {
+            self.placeholder = placeholder
             self.ttl = ttl
         }
     }
@@ -57,9 +57,9 @@ package enum ComputeCommand: Hashable, Sendable {
     package static let maxNotFoundTTL = Duration.seconds(600)
     package static let maxLockTTL = Duration.seconds(86_400)
 
-    /// The age at which a computation replaces its fence. Under memory pressure, a tombstone can be
-    /// purged after two seconds.
-    package static let maxFenceAge = Duration.seconds(1)
+    /// The age at which a computation replaces its placeholder. Under memory pressure, a tombstone
+    /// can be purged after two seconds.
+    package static let maxPlaceholderAge = Duration.seconds(1)
 
     /// The command names. The leading space keeps them distinct from Redis commands.
     package static let inspectName = " inspect"
@@ -73,8 +73,8 @@ extension ComputeCommand {
         let words = arguments.prefix(5).map { String(decoding: $0.prefix(64), as: UTF8.self) }
         switch (words.first, arguments.count) {
         case (Self.inspectName, 1): self = .inspect
-        case (Self.fillName, 1): self = .fence
-        case (Self.fillName, 2) where words[1] == "shared": self = .sharedFence
+        case (Self.fillName, 1): self = .placeholder
+        case (Self.fillName, 2) where words[1] == "shared": self = .sharedPlaceholder
         case (Self.fillName, 2), (Self.fillName, 6):
             let value = arguments.count == 6 ? Self.value(arguments[5], words) : nil
             guard let version = GrepvineVersion(words[1]), value != nil || arguments.count == 2
@@ -104,17 +104,17 @@ extension ComputeCommand {
     }
 
     private static func leaseCommand(_ words: [String], maxTTL: Duration) -> ComputeCommand? {
-        let fence = GrepvineVersion(words[4])
+        let placeholder = GrepvineVersion(words[4])
         guard let holder = UInt64(words[2]), let milliseconds = UInt32(words[3]),
-            fence != nil || words[4].isEmpty
+            placeholder != nil || words[4].isEmpty
         else { return nil }
         let ttl = Duration.milliseconds(milliseconds)
         switch words[1] {
         case "acquire" where ttl <= maxTTL:
-            return .acquire(holder: holder, ttl: ttl, replacing: fence)
+            return .acquire(holder: holder, ttl: ttl, replacing: placeholder)
         case "renew" where ttl <= maxTTL: return .renew(holder: holder, ttl: ttl)
         case "release" where ttl <= maxNotFoundTTL:
-            return .release(holder: holder, fence.map { NotFound(fence: $0, ttl: ttl) })
+            return .release(holder: holder, placeholder.map { NotFound(placeholder: $0, ttl: ttl) })
         default: return nil
         }
     }
@@ -124,8 +124,8 @@ extension AtomicCommand {
     package init(_ command: ComputeCommand) {
         switch command {
         case .inspect: self.init(ComputeCommand.inspectName)
-        case .fence: self.init(ComputeCommand.fillName)
-        case .sharedFence: self.init(ComputeCommand.fillName, "shared")
+        case .placeholder: self.init(ComputeCommand.fillName)
+        case .sharedPlaceholder: self.init(ComputeCommand.fillName, "shared")
         case .fill(let version, nil): self.init(ComputeCommand.fillName, "\(version)")
         case .fill(let version, let value?):
             let expiry =
@@ -136,11 +136,11 @@ extension AtomicCommand {
                 }
             let words = [ComputeCommand.fillName, "\(version)", "\(value.contentType.rawValue)"]
             self.init((words + expiry).map { Array($0.utf8) } + [value.bytes])
-        case .acquire(let holder, let ttl, let fence):
-            self.init(lease: "acquire", holder, ttl, fence)
+        case .acquire(let holder, let ttl, let placeholder):
+            self.init(lease: "acquire", holder, ttl, placeholder)
         case .renew(let holder, let ttl): self.init(lease: "renew", holder, ttl, nil)
         case .release(let holder, let result):
-            self.init(lease: "release", holder, result?.ttl ?? .zero, result?.fence)
+            self.init(lease: "release", holder, result?.ttl ?? .zero, result?.placeholder)
         }
     }
 
@@ -152,11 +152,12 @@ extension AtomicCommand {
 
     package var isLock: Bool { arguments.count == 6 && name == ComputeCommand.leaseName }
 
-    private init(lease action: String, _ holder: UInt64, _ ttl: Duration, _ fence: GrepvineVersion?)
-    {
+    private init(
+        lease action: String, _ holder: UInt64, _ ttl: Duration, _ placeholder: GrepvineVersion?
+    ) {
         self.init(
             ComputeCommand.leaseName, action, "\(holder)", "\(ttl.wholeMilliseconds)",
-            fence?.description ?? "")
+            placeholder?.description ?? "")
     }
 
     /// Whether this has the name of a `ComputeCommand`.

@@ -226,10 +226,10 @@ package struct Proposer {
             !round.rewrites && version >= round.fenceLimit, rule: "C2",
             "a round rewrites a key that is provisional or below a fence")
         costlyInvariant(
-            hasValue || !version.mayBeFence || round.batch.count > 1
+            hasValue || !version.mayBePlaceholder || round.batch.count > 1
                 || round.batch[0].command.mutation != nil
                 || !round.batch[0].command.isDelete(replying: round.replies[0]),
-            rule: "C7", "a delete replaces the tombstone \(version), which may be a fence")
+            rule: "C7", "a delete replaces the tombstone \(version), which may be a placeholder")
         replica.releaseEverywhere(round.ballot, on: queue.key, context)
         finishRound(of: queue, .atomic(.ok, version), context)
     }
@@ -531,10 +531,10 @@ package struct Proposer {
                 round.replies.append(
                     command.apply(to: &value, of: key, commandContext, replica.store))
             }
-            // A new fence changes no value, and neither does a delete that replaces one (rule C7).
+            // A new placeholder changes no value, nor does a delete that replaces one (rule C7).
             if value == nil, let reply = round.replies.last,
                 command.isFill(replying: reply)
-                    || version.mayBeFence && (isDelete || command.isDelete(replying: reply))
+                    || version.mayBePlaceholder && (isDelete || command.isDelete(replying: reply))
             {
                 hasChanged = true
             }

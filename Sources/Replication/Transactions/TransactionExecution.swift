@@ -186,11 +186,11 @@ package struct TransactionExecution: Sendable {
         // A collection of which a chunk was evicted is deleted.
         for key in attempt.evicted { changes[key] = .some(nil) }
         for entry in result.entries {
-            // The delete of a missing key replaces its fence (rule C7).
-            let replacesFence =
+            // The delete of a missing key replaces its placeholder (rule C7).
+            let replacesPlaceholder =
                 entry.value == nil && entry.effects.contains(.deleted)
-                && attempt[entry.key]?.version?.watched(hasValue: false).mayBeFence == true
-            if replacesFence || entry.effects.contains(.overwritten)
+                && attempt[entry.key]?.version?.watched(hasValue: false).mayBePlaceholder == true
+            if replacesPlaceholder || entry.effects.contains(.overwritten)
                 || entry.effects.contains(.updated) && entry.value != entry.original
             {
                 changes[entry.key] = .some(entry.value)

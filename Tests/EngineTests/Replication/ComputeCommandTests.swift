@@ -8,7 +8,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Fences and leases of get-or-compute")
+@Suite("Placeholders and leases of get-or-compute")
 struct ComputeCommandTests {
     private typealias Step = (reply: CommandReply, version: GrepvineVersion)
 
@@ -62,7 +62,7 @@ struct ComputeCommandTests {
     }
 
     @Test(
-        "every form of delete replaces the fence of a missing key (C7)", .long,
+        "every form of delete replaces the placeholder of a missing key (C7)", .long,
         arguments: [
             [["DEL", "k"]], [["UNLINK", "k"]], [["GETDEL", "k"]], [["DEL", "other", "k"]],
             [["UNLINK", "k", "other"]], [["MULTI"], ["DEL", "k"], ["EXEC"]],
@@ -74,50 +74,53 @@ struct ComputeCommandTests {
         ])
     func deletes(_ commands: [[String]]) throws {
         let cluster = try Self.cluster()
-        let fence = try send(.fence, cluster)
-        #expect(fence.reply == .ok)
+        let placeholder = try send(.placeholder, cluster)
+        #expect(placeholder.reply == .ok)
         for command in commands {
             let reply = cluster.call([command]).reply
             #expect(!reply.isEmpty && !reply.hasPrefix("-"))
         }
         cluster.advance(.seconds(1))
-        #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .null)
+        #expect(try send(.fill(ifVersion: placeholder.version, Self.value), cluster).reply == .null)
         #expect(cluster.call([["GET", "k"]]).reply == "$-1\r\n")
     }
 
-    @Test("reads and deletes of other keys leave the fence, and a filled key is a plain value")
+    @Test(
+        "reads and deletes of other keys leave the placeholder, and a filled key is a plain value")
     func fills() throws {
         let cluster = try Self.cluster()
-        let fence = try send(.fence, cluster)
+        let placeholder = try send(.placeholder, cluster)
         let commands = [
             ["GET", "k"], ["DEL", "a", "b"], ["MULTI"], ["EXISTS", "k"], ["DEL", "a"], ["EXEC"],
             ["EVAL", "return redis.call('get', KEYS[1])", "1", "k"],
         ]
         for command in commands { #expect(!cluster.call([command]).reply.isEmpty) }
         #expect(try send(.inspect, on: "a", cluster).version == .zero)
-        #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .ok)
+        #expect(try send(.fill(ifVersion: placeholder.version, Self.value), cluster).reply == .ok)
         #expect(cluster.call([["GET", "k"]]).reply == "$8\r\ncomputed\r\n")
-        #expect(try send(.fence, cluster).reply == .integer(-1))
+        #expect(try send(.placeholder, cluster).reply == .integer(-1))
     }
 
-    @Test("a new fence keeps the holder of the old one from storing")
+    @Test("a new placeholder keeps the holder of the old one from storing")
     func successor() throws {
         let cluster = try Self.cluster()
-        let (first, second) = (try send(.fence, cluster), try send(.fence, cluster))
+        let (first, second) = (try send(.placeholder, cluster), try send(.placeholder, cluster))
         #expect(try send(.fill(ifVersion: first.version, Self.value), cluster).reply == .null)
         let third = try send(.fill(ifVersion: second.version, nil), cluster)
         #expect(try send(.fill(ifVersion: second.version, Self.value), cluster).reply == .null)
         #expect(try send(.fill(ifVersion: third.version, Self.value), cluster).reply == .ok)
     }
 
-    @Test("a delete that is queued behind a fence does not share its round (C7)")
+    @Test("a delete that is queued behind a placeholder does not share its round (C7)")
     func ownRound() throws {
         let cluster = try Self.cluster()
-        let commands = [AtomicCommand("getdel"), AtomicCommand(.fence), AtomicCommand("getdel")]
+        let commands = [
+            AtomicCommand("getdel"), AtomicCommand(.placeholder), AtomicCommand("getdel"),
+        ]
         let replies = responses(to: commands.map { .atomic("k", $0) }, cluster)
-        let fence = try step(replies.dropFirst().first)
-        #expect(fence.reply == .ok)
-        #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .null)
+        let placeholder = try step(replies.dropFirst().first)
+        #expect(placeholder.reply == .ok)
+        #expect(try send(.fill(ifVersion: placeholder.version, Self.value), cluster).reply == .null)
     }
 
     @Test("an expired value is replaced only if a delete would have changed its version (C7)")
@@ -149,35 +152,37 @@ struct ComputeCommandTests {
         cluster.advance(.milliseconds(60))
         #expect(try reply(rival) == .ok)
         #expect(try reply(.renew(holder: 1, ttl: .seconds(5))) == .null)
-        let fence = try send(.fence, on: key, cluster).version
-        #expect(try reply(.release(holder: 2, .init(fence: fence, ttl: .seconds(5)))) == .ok)
-        #expect(try reply(Self.acquire) == .text("\(fence)"))
-        #expect(try reply(.acquire(holder: 1, ttl: .seconds(5), replacing: fence)) == .ok)
+        let placeholder = try send(.placeholder, on: key, cluster).version
+        #expect(
+            try reply(.release(holder: 2, .init(placeholder: placeholder, ttl: .seconds(5)))) == .ok
+        )
+        #expect(try reply(Self.acquire) == .text("\(placeholder)"))
+        #expect(try reply(.acquire(holder: 1, ttl: .seconds(5), replacing: placeholder)) == .ok)
     }
 
     @Test("a read that is queued behind a lease command does not require the lease's version")
     func readAfterLease() throws {
         let cluster = try Self.cluster()
-        try send(.fence, cluster)
+        try send(.placeholder, cluster)
         let requests: [Request] = [.atomic("k", AtomicCommand(Self.acquire)), .get("k", .one)]
         #expect(
             responses(to: requests, session: 99, cluster) == [.atomic(.ok, .zero), .entry(nil)])
     }
 
-    @Test("a fence and a lease survive the eviction of the values around them", .long)
+    @Test("a placeholder and a lease survive the eviction of the values around them", .long)
     func eviction() throws {
         let cluster = try Self.cluster {
             ($0.limits.maxMemory, $0.limits.eviction) = (4 << 20, .s3fifo)
         }
         cluster.advance(.milliseconds(200))
         try send(Self.acquire, cluster)
-        let fence = try send(.fence, cluster)
+        let placeholder = try send(.placeholder, cluster)
         let value = String(repeating: "v", count: 8000)
         for key in 0..<800 { _ = cluster.call([["SET", "k\(key)", value]]) }
         #expect(cluster.value(of: "k0", at: 0) == nil)
         #expect(try send(.renew(holder: 1, ttl: .seconds(5)), cluster).reply == .ok)
-        #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .ok)
-        let evicted = try send(.fence, on: "k0", cluster)
+        #expect(try send(.fill(ifVersion: placeholder.version, Self.value), cluster).reply == .ok)
+        let evicted = try send(.placeholder, on: "k0", cluster)
         let stored = try send(.fill(ifVersion: evicted.version, Self.value), on: "k0", cluster)
         #expect(stored.reply == .ok)
     }
@@ -186,7 +191,7 @@ struct ComputeCommandTests {
     func limit() throws {
         let cluster = try Self.cluster { $0.limits.maxMemory = 4 << 20 }
         let result = ComputeCommand.NotFound(
-            fence: try send(.fence, cluster).version, ttl: .seconds(60))
+            placeholder: try send(.placeholder, cluster).version, ttl: .seconds(60))
         for number in 0..<1100 {
             try send(Self.acquire, on: "k\(number)", cluster)
             try send(.release(holder: 1, result), on: "k\(number)", cluster)
