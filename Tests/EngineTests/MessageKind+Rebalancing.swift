@@ -69,7 +69,7 @@ extension MessageKind {
         MessageKind(
             name: "flush",
             samples: [
-                FlushMessage.fence(onlyDatabase: nil), .fence(onlyDatabase: 3), .cancel,
+                FlushMessage.suspend(onlyDatabase: nil), .suspend(onlyDatabase: 3), .cancel,
                 .drop(upTo: HybridTimestamp(rawValue: 7)),
             ].map { $0.encoded() }
         ) { FlushMessage(decoding: $0.bytes)?.encoded() },

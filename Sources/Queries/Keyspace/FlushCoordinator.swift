@@ -63,7 +63,7 @@ package struct FlushCoordinator {
         context.schedule(.flush(FlushID(flushID)), after: context.timeouts.retry)
         // A single node completes both phases in this call.
         if reachable != [context.id] {
-            replica.flushFences.set(isRaised: true, flushID, of: context.id, context)
+            replica.flushSuspensions.set(isActive: true, flushID, of: context.id, context)
         }
         advanceFlush(flushID, context, replica)
     }
@@ -108,10 +108,11 @@ package struct FlushCoordinator {
     }
 
     /// Includes the members that have appeared, and stops waiting for those that are gone. A member
-    /// that appears in phase two gets only the limit, which makes a fence unnecessary.
+    /// that appears in phase two gets only the limit, which makes a suspension unnecessary.
     private mutating func askMembers(_ flushID: UInt64, _ context: NodeContext) {
         guard var flush = pending[flushID], let topology = context.topology else { return }
-        let message = flush.limit.map(FlushMessage.drop) ?? .fence(onlyDatabase: flush.onlyDatabase)
+        let message =
+            flush.limit.map(FlushMessage.drop) ?? .suspend(onlyDatabase: flush.onlyDatabase)
         for peer in topology.members.map(\.id)
         where !flush.asked.contains(peer) && context.isReachable(peer) {
             flush.asked.insert(peer)
@@ -138,7 +139,7 @@ package struct FlushCoordinator {
         _ replica: LocalReplica
     ) {
         if !context.isSoleOwner {
-            replica.flushFences.set(isRaised: false, flushID, of: peer, context)
+            replica.flushSuspensions.set(isActive: false, flushID, of: peer, context)
         }
         if replica.flush(upTo: limit, flushID, for: peer, context) {
             acknowledge(flushID, for: peer, context, replica)
@@ -164,16 +165,16 @@ package struct FlushCoordinator {
         _ replica: LocalReplica
     ) {
         switch message {
-        case .fence(let database) where replica.hasKeys(outside: database):
+        case .suspend(let database) where replica.hasKeys(outside: database):
             _ = context.send(FlushReplyMessage.refused, flushID, to: peer)
-        case .fence:
-            replica.flushFences.set(isRaised: true, flushID, of: peer, context)
-            _ = context.send(FlushReplyMessage.fenced, flushID, to: peer)
+        case .suspend:
+            replica.flushSuspensions.set(isActive: true, flushID, of: peer, context)
+            _ = context.send(FlushReplyMessage.suspended, flushID, to: peer)
         case .drop(let limit):
             // Ignore a flush from a member whose clock is too far ahead (rule V3).
             guard context.clock.observe(limit, at: context.now.wall) else { return }
             flushLocally(upTo: limit, flushID, for: peer, context, replica)
-        case .cancel: replica.flushFences.set(isRaised: false, flushID, of: peer, context)
+        case .cancel: replica.flushSuspensions.set(isActive: false, flushID, of: peer, context)
         }
     }
 
@@ -218,7 +219,7 @@ package struct FlushCoordinator {
                 .flush(FlushID(flushID)), due: flush.isOverdue ? min(next, flush.deadline) : next)
         }
         pending[flushID] = nil
-        replica.flushFences.set(isRaised: false, flushID, of: context.id, context)
+        replica.flushSuspensions.set(isActive: false, flushID, of: context.id, context)
         let names = flush.waiting.sorted().map { context.name(of: $0) }.joined(separator: ", ")
         let outcome: GrepvineFailure.Outcome = flush.limit == nil ? .notApplied : .partial
         let cause = names.isEmpty ? "too few owners replied" : "no reply from \(names)"
@@ -231,12 +232,12 @@ package struct FlushCoordinator {
     package mutating func linkDown(
         _ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
-        replica.flushFences.liftAll(of: peer)
+        replica.flushSuspensions.endAll(of: peer)
         for flushID in pending.keys.sorted() {
-            // A member that has replied in phase one lifts its fence when the link breaks.
-            let wasFenced =
+            // A member that has replied in phase one resumes its promises when the link breaks.
+            let wasSuspended =
                 pending[flushID]?.limit == nil && pending[flushID]?.acknowledged.remove(peer) != nil
-            guard wasFenced || pending[flushID]?.waiting.remove(peer) != nil else { continue }
+            guard wasSuspended || pending[flushID]?.waiting.remove(peer) != nil else { continue }
             guard let flush = pending[flushID],
                 coversAllQuorums(flush.acknowledged.union(flush.waiting), context)
             else {

@@ -8,7 +8,7 @@ package enum FlushMessage: DecodablePeerMessage, WireValue, Equatable {
 
     /// Phase one: suspends the member's Paxos promises and requests a reply, whose frame header
     /// carries its clock. With a database, a member refuses if it has keys in any other.
-    case fence(onlyDatabase: Int?)
+    case suspend(onlyDatabase: Int?)
     /// Phase two: drops all records with timestamps up to this one.
     case drop(upTo: HybridTimestamp)
     /// Resumes the promises without dropping anything, because a member has refused.
@@ -16,7 +16,7 @@ package enum FlushMessage: DecodablePeerMessage, WireValue, Equatable {
 
     package func write(to body: inout ByteWriter) {
         switch self {
-        case .fence(let database): body.write(case: 0, database)
+        case .suspend(let database): body.write(case: 0, database)
         case .drop(let limit): body.write(case: 1, limit)
         case .cancel: body.write(case: 2)
         }
@@ -24,7 +24,7 @@ package enum FlushMessage: DecodablePeerMessage, WireValue, Equatable {
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
         switch try body.read(UInt8.self) {
-        case 0: try .fence(onlyDatabase: body.read())
+        case 0: try .suspend(onlyDatabase: body.read())
         case 1: try .drop(upTo: body.read())
         case 2: .cancel
         default: throw MalformedMessage()
@@ -37,7 +37,7 @@ package enum FlushMessage: DecodablePeerMessage, WireValue, Equatable {
 package enum FlushReplyMessage: UInt8, DecodablePeerMessage, WireValue {
     package static let kind = PeerMessageKind.flushReply
 
-    case dropped, fenced
+    case dropped, suspended
     /// The sender has keys in another database.
     case refused
 }

@@ -20,7 +20,7 @@ package final class LocalReplica {
 
     // The following properties may be changed from other files: they do not depend on the records,
     // and keep their own invariants in private fields.
-    package var flushFences = FlushFences()
+    package var flushSuspensions = FlushSuspensions()
     package var deferredReads = DeferredReads()
     package var partitions = PartitionStates()
     package var moves = LocalMoves()
@@ -244,7 +244,7 @@ extension LocalReplica {
         upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID,
         _ context: NodeContext
     ) -> Bool {
-        flushFences.flushedUpTo = max(flushFences.flushedUpTo, limit)
+        flushSuspensions.flushedUpTo = max(flushSuspensions.flushedUpTo, limit)
         for partition in Partition.all { reset(partition, upTo: limit) }
         promises.endAll(upTo: limit)
         store.keyChanges.recordFlush(upTo: limit)
@@ -899,7 +899,7 @@ extension LocalReplica {
         // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
         let firstBallot = promise.transaction?.ballot ?? ballot
         guard context.clock.observe(ballot.clock, at: context.now.wall),
-            !flushFences.isRaised(at: context.now.instant), ballot.clock > stored.clock,
+            !flushSuspensions.isActive(at: context.now.instant), ballot.clock > stored.clock,
             firstBallot.clock > horizons.horizon(of: hash.partition)
         else { return false }
         guard partitions.countsForQuorum(hash.partition) else { return true }

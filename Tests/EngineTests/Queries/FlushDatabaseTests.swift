@@ -79,7 +79,7 @@ struct FlushDatabaseTests {
         cluster.store("@db1/a", on: holders)
         #expect(cluster.complete("FLUSHDB") == "+OK\r\n")
         #expect(Self.liveKeys(cluster) == (0..<3).map { holders.contains($0) ? 1 : 0 })
-        #expect(cluster.call([["INCR", "n"]]).reply == ":1\r\n", "no fence is left")
+        #expect(cluster.call([["INCR", "n"]]).reply == ":1\r\n", "promises have resumed")
     }
 
     @Test("FLUSHDB fails if only a lagging owner replies, and needs no more than a quorum")

@@ -45,8 +45,8 @@ struct KeyspaceDuringMovesTests {
             _ = cluster.exchange()
             return cluster.client.proceed()
         }
-        #expect(reply(.fenced) == "")
-        #expect(reply(.fenced) == "")
+        #expect(reply(.suspended) == "")
+        #expect(reply(.suspended) == "")
         #expect(reply(.dropped) == "+OK\r\n")
     }
 
