@@ -16,7 +16,7 @@ extension RawSpan {
 
     /// Returns whether both spans are equal. It is meant for keys, which are mostly short.
     @inline(__always)
-    func hasSameBytes(as other: RawSpan) -> Bool {
+    package func hasSameBytes(as other: RawSpan) -> Bool {
         guard byteCount == other.byteCount else { return false }
         guard byteCount >= 8 else { return commonPrefixLength(with: other) == byteCount }
         var offset = 0

@@ -313,12 +313,12 @@ struct IncomingMessage {
         case .forwardBatch:
             try require(
                 node.atomicCommands.proposer.handleForwardBatch(
-                    body, from: sender, node.context, node.replica)
+                    body.bytes, from: sender, node.context, node.replica)
             )
         case .forwardBatchReply:
             try require(
                 node.atomicCommands.handleForwardBatchReply(
-                    body, from: sender, node.context, node.replica))
+                    body.bytes, from: sender, node.context, node.replica))
         case .deltaBatch:
             try require(
                 node.peerBatches.handleDeltaBatch(

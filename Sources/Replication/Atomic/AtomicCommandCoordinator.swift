@@ -114,13 +114,13 @@ package struct AtomicCommandCoordinator {
 
     /// Returns false if the body is malformed.
     package mutating func handleForwardBatchReply(
-        _ body: UnsafeRawBufferPointer, from sender: NodeID, _ context: NodeContext,
+        _ body: RawSpan, from sender: NodeID, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        var reader = BatchItemReader(body)
-        while reader.remaining > 0 {
-            guard let id = reader.word(), let bytes = reader.string(),
-                let response = CompactReply.response(decoding: bytes.bytes)
+        var rest = body
+        while !rest.isEmpty {
+            guard let id = try? rest.read(UInt64.self), let length = try? rest.read(UInt32.self),
+                let response = try? rest.read(count: Int(length), CompactReply.response(decoding:))
             else { return false }
             // The frame's header has the proposer's clock from before the later rounds.
             _ = context.clock.observe(response.version.clock, at: context.now.wall)

@@ -45,25 +45,28 @@ enum ForwardBatchMessage {
 extension ForwardBatchMessage.Item {
     /// - Parameter previous: The command before this one in the frame. Equal arguments, such as the
     ///   name or the text of a script, share its storage.
-    init?(from reader: inout BatchItemReader, after previous: AtomicCommand) {
-        guard let sentAt = reader.word(), let maxBallot = reader.word(),
-            let timeout = reader.count(), let key = reader.key(),
-            let count = reader.count(), count <= reader.remaining / 4,
-            count <= MsgpackValidator.defaultLimit
-        else { return nil }
+    static func read(from body: inout RawSpan, after previous: AtomicCommand)
+        throws(MalformedMessage) -> Self
+    {
+        let (sentAt, maxBallot) = try (body.read(UInt64.self), body.read(UInt64.self))
+        let (timeout, key) = try (body.read(UInt32.self), body.read(GrepvineKey.self))
+        let count = Int(try body.read(UInt32.self))
+        guard count <= min(body.byteCount / 4, MsgpackValidator.defaultLimit) else {
+            throw MalformedMessage()
+        }
         var arguments: [[UInt8]] = []
         arguments.reserveCapacity(count)
         for index in 0..<count {
-            guard let bytes = reader.string() else { return nil }
-            let isShared =
-                index < min(2, previous.arguments.count)
-                && previous.arguments[index].count == bytes.count
-                && previous.arguments[index].withUnsafeBytes { $0.elementsEqual(bytes) }
-            arguments.append(isShared ? previous.arguments[index] : Array(bytes))
+            let known = index < min(2, previous.arguments.count) ? previous.arguments[index] : []
+            let length = Int(try body.read(UInt32.self))
+            let argument = try body.read(count: length) { bytes in
+                known.span.bytes.hasSameBytes(as: bytes) ? known : [UInt8](copying: bytes)
+            }
+            arguments.append(argument)
         }
-        self.init(
+        return Self(
             sentAt: HybridTimestamp(rawValue: sentAt),
-            maxBallot: HybridTimestamp(rawValue: maxBallot), timeout: UInt32(timeout),
-            key: GrepvineKey(Array(key)), command: AtomicCommand(arguments))
+            maxBallot: HybridTimestamp(rawValue: maxBallot), timeout: timeout, key: key,
+            command: AtomicCommand(arguments))
     }
 }

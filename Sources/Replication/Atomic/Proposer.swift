@@ -670,16 +670,16 @@ package struct Proposer {
     /// Queues the commands that another node has forwarded, even if this node would itself choose
     /// another proposer. Returns false if the body is malformed.
     package mutating func handleForwardBatch(
-        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: NodeContext,
+        _ body: RawSpan, from peer: NodeID, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        guard body.count >= 8 else { return false }
+        guard body.byteCount >= 8 else { return false }
         guard isNew(frame: body.word(at: 0), from: peer, context) else { return true }
-        var reader = BatchItemReader(body)
+        var rest = body
         var previous = AtomicCommand.noOp
-        while reader.remaining > 0 {
-            guard let id = reader.word(),
-                let item = ForwardBatchMessage.Item(from: &reader, after: previous)
+        while !rest.isEmpty {
+            guard let id = try? rest.read(UInt64.self),
+                let item = try? ForwardBatchMessage.Item.read(from: &rest, after: previous)
             else { return false }
             previous = item.command
             handleForward(item, ForwardedCommandID(node: peer, requestID: id), context, replica)

@@ -21,15 +21,13 @@ struct BatchItemReader {
 
     mutating func word() -> UInt64? { bytes(8)?.word(at: 0) }
 
-    /// Reads a 4-byte number.
-    mutating func count() -> Int? {
-        bytes(4).map { Int(UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self))) }
-    }
-
     mutating func version() -> GrepvineVersion? { bytes(16)?.version(at: 0) }
 
     /// Reads a byte string with a 4-byte length.
-    mutating func string() -> UnsafeRawBufferPointer? { count().flatMap { bytes($0) } }
+    mutating func string() -> UnsafeRawBufferPointer? {
+        guard let length = bytes(4)?.loadUnaligned(as: UInt32.self) else { return nil }
+        return bytes(Int(UInt32(littleEndian: length)))
+    }
 
     /// Reads a key with a 2-byte length.
     mutating func key() -> UnsafeRawBufferPointer? {
