@@ -114,9 +114,8 @@ struct IncomingMessage {
             node.greps.handleGrepCancel(request, from: sender, node.context)
         case .grepBatch:
             node.greps.handleGrepBatch(
-                try decode(GrepBatchMessage.self), of: SearchID(request), epoch: epoch,
-                node.context,
-                node.replica)
+                try decode(GrepBatchMessage.self), of: SearchID(request), from: sender,
+                epoch: epoch, node.context, node.replica)
         case .keys:
             node.keyspaceQueries.handleKeys(
                 try decode(KeyspaceQueryMessage.self), request, from: sender, epoch: epoch,

@@ -370,16 +370,17 @@ extension GrepCoordinator {
         return owner == context.id ? max(end, stream.deadline.latest) : end
     }
 
-    /// Handles a batch from a replica, ignoring duplicates and batches of ended searches.
+    /// Handles a batch from a replica, ignoring duplicates, and batches of ended searches or from
+    /// a node that was not asked.
     ///
     /// - Parameter epoch: The replica's epoch when it sent the batch.
     package mutating func handleGrepBatch(
-        _ batch: GrepBatchMessage, of id: SearchID, epoch: UInt64, _ context: NodeContext,
-        _ replica: LocalReplica
+        _ batch: GrepBatchMessage, of id: SearchID, from peer: NodeID, epoch: UInt64,
+        _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let (stream, index) = searches[id] else { return }
         let (share, source) = (stream.shares[index], stream.sources[index])
-        guard share.state == .asked, source.isWaiting,
+        guard share.owner == peer, share.state == .asked, source.isWaiting,
             batch.state.isRejection || batch.number == source.batchesReceived
         else { return }
         hedging.recordReply(share.owner)

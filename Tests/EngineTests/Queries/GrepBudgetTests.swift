@@ -253,11 +253,30 @@ struct GrepBudgetTests {
             $0.greps.openSearches(of: stream, after: nil, $0.context)
             $0.greps.handleGrepBatch(
                 GrepBatchMessage(number: 0, state: .complete, skipped: skipped),
-                of: stream.sources[0].id,
+                of: stream.sources[0].id, from: peer,
                 epoch: 1, $0.context, $0.replica)
         }
         // Both halves were retried on this node, which is at its search limit.
         #expect(test.metrics.grep.searchesRejected == 2)
+    }
+
+    @Test("a batch counts only if it comes from the owner that was asked (G2)")
+    func otherSender() {
+        let test = TestNode()
+        let (owner, other) = (NodeID(high: .max, low: 1), NodeID(high: .max, low: 2))
+        let stream = CoordinatedGrep(
+            GrepQuery("needle"), shares: [(owner, PartitionSet(Partition.all))],
+            now: test.now.instant)
+        let finished = test.change { node in
+            node.greps.openSearches(of: stream, after: nil, node.context)
+            return [other, owner].map { sender in
+                node.greps.handleGrepBatch(
+                    GrepBatchMessage(state: .complete), of: stream.sources[0].id, from: sender,
+                    epoch: 1, node.context, node.replica)
+                return stream.fanOut.isFinished
+            }
+        }
+        #expect(finished == [false, true])
     }
 
     @Test("a document whose hits exceed a frame is truncated and the search continues (G3)")
