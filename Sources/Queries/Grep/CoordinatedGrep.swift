@@ -103,6 +103,9 @@ package final class CoordinatedGrep {
 
     /// Whether a quorum of each partition is searched, as the query asks or after `raiseToQuorum`.
     var isAtQuorum: Bool { fanOut.coverage == .quorum }
+    /// Whether a search is continued after the last entry merged, instead of the last that it
+    /// delivered. The searches of a count must not overlap, because their groups are added up.
+    var resumesAtMerge: Bool { isAtQuorum || query.grouping != nil }
     var shares: [PartitionFanOut.Share] { fanOut.shares }
     /// The client's grep, which is this one unless it is a confirmation.
     var root: CoordinatedGrep { parent ?? self }

@@ -324,7 +324,7 @@ extension GrepCoordinator {
     mutating func openSearches(
         of stream: CoordinatedGrep, after last: GrepPosition?, _ context: NodeContext
     ) {
-        let after = stream.isAtQuorum ? stream.merger.last : last
+        let after = stream.resumesAtMerge ? stream.merger.last : last
         for share in stream.shares[stream.sources.count...] {
             let id = SearchID(context.nextID())
             let allowance = share.isDeferred ? 0 : context.budget.spareGrepAllowance
@@ -472,7 +472,7 @@ extension GrepCoordinator {
         }
         context.metrics.grep.replans += 1
         searches[id] = nil
-        stream.close(index, keepsHits: !stream.isAtQuorum)
+        stream.close(index, keepsHits: !stream.resumesAtMerge)
         stream.fanOut.fail(index, because: reason, ranking(cost: stream.cost, context, replica))
         openSearches(of: stream, after: stream.sources[index].last, context)
         pump(stream, context, replica)

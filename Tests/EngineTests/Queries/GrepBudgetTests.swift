@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineReports
+import GrepvineSearch
 import GrepvineTransport
 import TestSupport
 import Testing
@@ -277,6 +278,27 @@ struct GrepBudgetTests {
             }
         }
         #expect(finished == [false, true])
+    }
+
+    @Test("a count keeps no groups of a failed search, which a restart would add twice (G2)")
+    func failedCount() {
+        let test = TestNode()
+        let peer = NodeID(high: .max, low: 1)
+        var query = GrepQuery("needle")
+        query.grouping = .match
+        let stream = CoordinatedGrep(
+            query, shares: [(peer, PartitionSet(Partition.all))], now: test.now.instant)
+        let group = GrepHit(key: "needle", version: .zero, matchingLines: 3)
+        test.change { node in
+            node.greps.openSearches(of: stream, after: nil, node.context)
+            node.greps.handleGrepBatch(
+                GrepBatchMessage(state: .inProgress, hits: [group]), of: stream.sources[0].id,
+                from: peer, epoch: 1, node.context, node.replica)
+            #expect(stream.merger.bufferedCount == 1)
+            node.greps.linkDown(peer, node.context, node.replica)
+            #expect(stream.merger.bufferedCount == 0)
+            #expect(stream.sources.count == 2 && stream.sources.last?.last == nil)
+        }
     }
 
     @Test("a document whose hits exceed a frame is truncated and the search continues (G3)")
