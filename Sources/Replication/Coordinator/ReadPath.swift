@@ -690,12 +690,14 @@ extension ReadPath {
             result = .failed
             context.markDirty(partition, at: repair.owner)
         }
-        for reader in readers { resumeAfterRepair(reader, repair, result, context, replica) }
+        for reader in readers {
+            resumeAfterRepair(reader, repair, outcome, result, context, replica)
+        }
     }
 
     private mutating func resumeAfterRepair(
-        _ id: UInt64, _ repair: ReadRepairID, _ result: ReadCoordinator.RepairResult,
-        _ context: NodeContext, _ replica: LocalReplica
+        _ id: UInt64, _ repair: ReadRepairID, _ outcome: WriteCoordinator.Outcome,
+        _ result: ReadCoordinator.RepairResult, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let read = generalPath[id] else { return }
         guard context.now.instant < read.deadline else {
@@ -717,6 +719,12 @@ extension ReadPath {
         }
         let step = generalPath[id]?.coordinator.repairCompleted(
             repair.version, on: repair.owner, result)
+        // A read that had enough holders without this one would have finished already.
+        if case .failed = outcome, case .finish(let end)? = step {
+            invariant(
+                end.version == nil, rule: "R2",
+                "a read returns \(repair.version) because its repair has failed")
+        }
         if let step { proceed(id, step, context, replica) }
     }
 }
