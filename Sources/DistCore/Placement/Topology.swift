@@ -204,6 +204,15 @@ extension Topology {
         level.required(of: owners.range(of: partition).count, under: quorumRule(of: partition))
     }
 
+    /// The partitions that have no quorum among the members that satisfy the predicate.
+    package func partitionsWithoutQuorum(among isIncluded: (NodeID) -> Bool) -> [Partition] {
+        let included = members.map { isIncluded($0.id) }
+        return Partition.all.filter { partition in
+            ownerIndexes(of: partition).count { included[Int($0)] }
+                < repliesNeeded(at: .quorum, for: partition)
+        }
+    }
+
     /// The size of a quorum of the established owners, as if no move were in its joint phase.
     package func establishedQuorum(of partition: Partition) -> Int {
         max(establishedCount(of: partition) / 2, maxStaleOwners(of: partition)) + 1

@@ -622,10 +622,7 @@ extension GrepCoordinator {
         else { return false }
         // Without a quorum of every partition, stale hits are better than none.
         let doubtful = Set(doubtfulMembers(context))
-        return Partition.all.allSatisfy {
-            topology.owners(of: $0).count { !doubtful.contains($0) }
-                >= topology.repliesNeeded(at: .quorum, for: $0)
-        }
+        return topology.partitionsWithoutQuorum { !doubtful.contains($0) }.isEmpty
     }
 }
 

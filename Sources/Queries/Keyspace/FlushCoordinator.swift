@@ -71,12 +71,7 @@ package struct FlushCoordinator {
     /// Whether `members` includes a quorum of every partition, which is a joint quorum during a
     /// move (rule M2).
     private func coversAllQuorums(_ members: Set<NodeID>, _ context: NodeContext) -> Bool {
-        guard let topology = context.topology else { return false }
-        let isIncluded = topology.members.map { members.contains($0.id) }
-        return Partition.all.allSatisfy { partition in
-            topology.ownerIndexes(of: partition).count { isIncluded[Int($0)] }
-                >= topology.repliesNeeded(at: .quorum, for: partition)
-        }
+        context.topology?.partitionsWithoutQuorum(among: members.contains).isEmpty ?? false
     }
 
     /// Sends the current phase to the members that have not had it, and ends the phase if the

@@ -133,10 +133,7 @@ extension ClusterView {
         func isServing(_ node: NodeID) -> Bool {
             !stopped.contains(node) && condition(of: node) == .up
         }
-        let lost = Partition.all.filter { partition in
-            topology.owners(of: partition).count(where: isServing)
-                < topology.repliesNeeded(at: .quorum, for: partition)
-        }
+        let lost = topology.partitionsWithoutQuorum(among: isServing)
         var reasons: [String] = []
         if !lost.isEmpty {
             let others = Set(lost.flatMap(topology.owners)).subtracting(stopped)

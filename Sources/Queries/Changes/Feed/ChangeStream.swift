@@ -661,15 +661,13 @@ extension ChangeStream {
     private func partitionsWithoutQuorum(in topology: Topology, _ context: NodeContext)
         -> PartitionSet
     {
-        let isAvailable = topology.members.map { member in
-            index(of: member.id).map { sources[$0].availability(context) != .unavailable } ?? false
+        func isAvailable(_ node: NodeID) -> Bool {
+            index(of: node).map { sources[$0].availability(context) != .unavailable } ?? false
         }
-        guard isAvailable.contains(false) else { return PartitionSet() }
-        return PartitionSet(
-            Partition.all.filter { partition in
-                topology.ownerIndexes(of: partition).count { isAvailable[Int($0)] }
-                    < topology.repliesNeeded(at: .quorum, for: partition)
-            })
+        guard topology.members.contains(where: { !isAvailable($0.id) }) else {
+            return PartitionSet()
+        }
+        return PartitionSet(topology.partitionsWithoutQuorum(among: isAvailable))
     }
 }
 
