@@ -381,21 +381,23 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "keys",
             samples: [
-                KeyspaceQueryMessage(.count(partitions)).encoded(),
+                KeyspaceQueryMessage(query: .count(partitions)).encoded(),
                 KeyspaceQueryMessage(
-                    .page(cursor: 1 << 54, limit: 10, kind: nil, nil, partitions), allowsStale: true
+                    query: .page(cursor: 1 << 54, limit: 10, kind: nil, nil, partitions),
+                    allowsStale: true
                 )
                 .encoded(),
                 {
                     var query = StatisticsQuery(prefix: [1, 2])
                     let entry = KeyScope.Entry(pattern: KeyPattern([42]), databases: .all)
                     query.restriction = GrepRestriction(onReplicas: KeyScope([entry]))
-                    return KeyspaceQueryMessage(.totals(cursor: 7, query, partitions)).encoded()
+                    return KeyspaceQueryMessage(query: .totals(cursor: 7, query, partitions))
+                        .encoded()
                 }(),
             ]
                 + [KeyPrefixes([[1], [2, 3]]), KeyPrefixes([]), nil].map {
                     KeyspaceQueryMessage(
-                        .page(cursor: 7, limit: 10, kind: nil, $0, partitions),
+                        query: .page(cursor: 7, limit: 10, kind: nil, $0, partitions),
                         isForQuorum: $0 == nil
                     ).encoded()
                 }

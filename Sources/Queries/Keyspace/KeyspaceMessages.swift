@@ -53,12 +53,6 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, WireStruct, Equatable
     var allowsStale = false
     /// Whether the reply counts towards a quorum, so that the rules of a read decide who may reply.
     var isForQuorum = false
-
-    init(_ query: Query, allowsStale: Bool = false, isForQuorum: Bool = false) {
-        self.isForQuorum = isForQuorum
-        self.query = query
-        self.allowsStale = allowsStale
-    }
 }
 
 extension KeyspaceQueryResult: DecodablePeerMessage, WireStruct {

@@ -68,7 +68,8 @@ final class KeyspaceQuery {
                 .totals(cursor: cursors[index] ?? 0, query, share.partitions)
             }
         return KeyspaceQueryMessage(
-            query, allowsStale: share.attempts.allowsStale, isForQuorum: fanOut.coverage == .quorum)
+            query: query, allowsStale: share.attempts.allowsStale,
+            isForQuorum: fanOut.coverage == .quorum)
     }
 
     /// Adds the result of a step, and finishes its share or makes the next step due.
