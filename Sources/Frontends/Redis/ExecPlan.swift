@@ -147,7 +147,7 @@ extension RedisConnection {
                 var handler = step.spec.handler
                 if case .handler(let replacement) = step.spec.execRole { handler = replacement }
                 Self.withArguments(step.arguments) {
-                    handler(RedisCommandContext(self), $0, node, &output)
+                    handler(self, $0, node, &output)
                 }
             }
         }

@@ -111,7 +111,7 @@ extension RedisConnection {
         }
         commandStats.users[id] = caller.name
         _ = revalidate(node: node)
-        let reply = hello?.apply(to: RedisCommandContext(self), node) ?? .ok
+        let reply = hello?.apply(to: self, node) ?? .ok
         encoder.append(reply, state.version, to: &text)
         return text.bytes
     }

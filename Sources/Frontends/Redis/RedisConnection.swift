@@ -12,8 +12,8 @@ package import GrepvineTransport
 ///
 /// A command passes the `CommandParser` and the `AdmissionGate`, takes one of two routes to the
 /// node, and has its reply ordered by the `ReplyQueue`. The fast route serves common commands on
-/// one key. The general route calls a handler in `Commands/`, which sees only a
-/// `RedisCommandContext`. The connection joins these parts and applies back-pressure.
+/// one key. The general route calls a handler in `Commands/`. The connection joins these parts and
+/// applies back-pressure.
 package final class RedisConnection {
     package let id: UInt64
     let address: String
@@ -281,7 +281,7 @@ package final class RedisConnection {
         }
         if gate.queues(spec) {
             return TransactionCommands.enqueue(
-                RedisCommandContext(self), spec, arguments, node: node, output: &output)
+                self, spec, arguments, node: node, output: &output)
         }
         recordCall(spec.number)
         if commandStats.isMonitored, !spec.traits.contains(.skipMonitor) {
@@ -295,7 +295,7 @@ package final class RedisConnection {
             state.tracking?.begin(spec, queued: queued)
         }
         let firstNumber = queue.nextNumber
-        spec.handler(RedisCommandContext(self), arguments, node, &output)
+        spec.handler(self, arguments, node, &output)
         time(spec, arguments, firstNumber: firstNumber)
     }
 

@@ -8,7 +8,7 @@ enum ACLSubcommands {
     enum Reply { case ok, changedCount, names, rules }
 
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) throws(RESPArgumentError) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let rest = arguments.dropFirst(2).compactMap { String(validating: $0, as: UTF8.self) }
@@ -91,7 +91,7 @@ enum ACLSubcommands {
 
     /// Implements ACL LOG. It leaves out refused keys that the caller may not read.
     private static func log(
-        _ client: RedisCommandContext, _ argument: String, _ node: Node
+        _ client: RedisConnection, _ argument: String, _ node: Node
     ) throws(RESPArgumentError) -> CommandReply {
         guard argument.uppercasedKeyword != "RESET" else {
             node.access.log.reset()

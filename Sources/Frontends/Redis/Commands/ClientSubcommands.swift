@@ -6,7 +6,7 @@ package import GrepvineServices
 /// The subcommands of CLIENT.
 enum ClientSubcommands {
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) throws(RESPArgumentError) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
@@ -95,13 +95,13 @@ enum ClientSubcommands {
     }
 
     private static func setReplyMode(
-        _ client: RedisCommandContext, _ arguments: RESPArguments
+        _ client: RedisConnection, _ arguments: RESPArguments
     ) throws(RESPArgumentError) -> CommandReply? {
         switch String(argument: arguments[2]).uppercasedKeyword {
-        case "OFF": client.setReplyMode(.off)
-        case "SKIP": client.setReplyMode(.skipsNext)
+        case "OFF": client.queue.setMode(.off)
+        case "SKIP": client.queue.setMode(.skipsNext)
         case "ON":
-            client.setReplyMode(.on)
+            client.queue.setMode(.on)
             return .ok
         default: throw .syntax
         }
@@ -109,7 +109,7 @@ enum ClientSubcommands {
     }
 
     private static func setInfo(
-        _ client: RedisCommandContext, _ arguments: RESPArguments
+        _ client: RedisConnection, _ arguments: RESPArguments
     ) -> CommandReply {
         let attribute = String(argument: arguments[2])
         let value = String(argument: arguments[3])
@@ -128,7 +128,7 @@ enum ClientSubcommands {
     /// Implements CLIENT LIST and CLIENT INFO through an effect, because only the runtime knows the
     /// other connections.
     private static func list(
-        _ client: RedisCommandContext, _ filter: ClientFilter, _ node: Node
+        _ client: RedisConnection, _ filter: ClientFilter, _ node: Node
     ) -> CommandReply? {
         let number = client.reserveReply(.clientList)
         node.context.perform(.listClients(filter, number))
@@ -138,7 +138,7 @@ enum ClientSubcommands {
     /// Implements CLIENT KILL. The `ip:port` form replies OK; the filter form replies with the
     /// number of clients closed.
     private static func kill(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) throws(RESPArgumentError) -> CommandReply? {
         var filter = ClientFilter(ids: nil)
         if arguments.count == 3 {

@@ -74,7 +74,7 @@ enum ClusterCommands {
     }
 
     private static func cluster(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
@@ -101,10 +101,10 @@ enum ClusterCommands {
             let report = InfoReport.clusterInfo(node)
             client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("NODES", 2):
-            let report = InfoReport.clusterNodes(node, reachedAt: client.localHost)
+            let report = InfoReport.clusterNodes(node, reachedAt: client.localAddress?.host)
             client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("SLOTS", 2), ("SHARDS", 2):
-            let view = RedisClusterView(node, reachedAt: client.localHost)
+            let view = RedisClusterView(node, reachedAt: client.localAddress?.host)
             let describe = subcommand == "SLOTS" ? slots : shards
             client.reply(.array(describe(view, node.context.topology?.members ?? [])), &output)
         case ("REPLICAS", 3), ("SLAVES", 3): client.reply(.array([]), &output)

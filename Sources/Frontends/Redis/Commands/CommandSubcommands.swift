@@ -5,7 +5,7 @@ import GrepvineEngine
 /// The subcommands of COMMAND, which describe the command table.
 enum CommandSubcommands {
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) throws(RESPArgumentError) -> CommandReply {
         let subcommand = arguments.count > 1 ? String(argument: arguments[1]).uppercasedKeyword : ""
         let named = arguments.dropFirst(2).map { RESPCommandSpec.named($0) }

@@ -23,7 +23,7 @@ enum ConfigSubcommands {
         }
     }
 
-    private static func settings(_ client: RedisCommandContext, _ node: Node) -> [(
+    private static func settings(_ client: RedisConnection, _ node: Node) -> [(
         name: String, value: String
     )] {
         [
@@ -46,7 +46,7 @@ enum ConfigSubcommands {
     }
 
     static func run(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
@@ -83,7 +83,7 @@ enum ConfigSubcommands {
 
     /// Implements CONFIG SET. If any parameter is rejected, none is changed.
     private static func set(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply? {
         func reject(_ name: String, _ reason: String) -> CommandReply {
             .error("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")

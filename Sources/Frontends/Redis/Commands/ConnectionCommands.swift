@@ -43,7 +43,7 @@ enum ConnectionCommands {
             traits: [.fast, .notQueued, .allowedWhileSubscribed, .noAuthentication]
         ) { client, _, _, output in
             client.reply(&output) { $0.appendOK() }
-            client.close()
+            client.isClosing = true
         },
     ]
 
@@ -56,7 +56,7 @@ enum ConnectionCommands {
     ]
 
     private static func auth(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard arguments.count <= 3 else {
@@ -71,23 +71,23 @@ enum ConnectionCommands {
                 error: "ERR AUTH <password> called without any password configured for the default"
                     + " user. Are you sure your configuration is correct?", &output)
         }
-        client.logIn(credentials, node: node, output: &output)
+        client.logIn(credentials, hello: nil, node: node, output: &output)
     }
 
     private static func reset(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         client.state = ClientState(library: client.state.library)
         node.pubSub.subscriptions.removeAll(of: client.id)
         node.stopTracking(client.id)
         client.commandStats.forget(client.id)
-        client.logOut(node: node)
-        client.setReplyMode(.on)
+        client.openCaller(node: node)
+        client.queue.setMode(.on)
         return .status("RESET")
     }
 
     private static func ping(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
+        _ client: RedisConnection, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         if client.state.isSubscribed, client.state.version == .two, arguments.count < 3 {
             return client.reply(&output) {
@@ -106,7 +106,7 @@ enum ConnectionCommands {
     }
 
     private static func hello(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         do throws(RESPArgumentError) {
@@ -126,7 +126,7 @@ enum ConnectionCommands {
     }
 
     private static func select(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) throws(RESPArgumentError) -> CommandReply {
         guard let number = Int(String(decoding: arguments[1], as: UTF8.self)) else {
             throw .notInteger
@@ -141,7 +141,7 @@ enum ConnectionCommands {
     /// Implements `CONSISTENCY [[READ|WRITE] level]`. Without arguments it returns the current
     /// levels.
     private static func consistency(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         if arguments.count == 1 {
             let read = client.state.readLevel ?? node.context.configuration.readConsistency

@@ -40,7 +40,7 @@ enum DataCommands {
 
     /// Submits one read for each key argument of the command.
     static func read(
-        _ client: RedisCommandContext, _ format: ReplyFormat, _ arguments: RESPArguments,
+        _ client: RedisConnection, _ format: ReplyFormat, _ arguments: RESPArguments,
         node: Node,
         output: borrowing IOBuffer
     ) {
@@ -105,7 +105,7 @@ enum DataCommands {
 
     /// Runs a write of one key as an atomic command.
     static func write(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: borrowing IOBuffer
     ) {
         let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
@@ -128,7 +128,7 @@ enum DataCommands {
     /// Runs MSET, DEL or UNLINK as a transaction. Submits `separate`, with one request for each
     /// key, if there is only one, the connection writes at ONE, or the command is too large.
     static func writeKeys(
-        _ client: RedisCommandContext, _ separate: PendingCommand, _ arguments: RESPArguments,
+        _ client: RedisConnection, _ separate: PendingCommand, _ arguments: RESPArguments,
         node: Node, output: borrowing IOBuffer
     ) {
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
@@ -145,7 +145,7 @@ enum DataCommands {
 
     /// Runs a multi-key or blocking command as a transaction.
     private static func runMultiKey(
-        _ client: RedisCommandContext, _ command: CommandDefinition, _ arguments: RESPArguments,
+        _ client: RedisConnection, _ command: CommandDefinition, _ arguments: RESPArguments,
         node: Node, output: inout IOBuffer
     ) {
         let argv = arguments.map { Array($0) }

@@ -28,7 +28,7 @@ enum GrepCommands {
     /// - Parameter isInExec: Whether EXEC runs the command. Its transaction has committed by then,
     ///   and the search starts at once.
     static func grep(
-        _ client: RedisCommandContext, isInExec: Bool = false, _ arguments: RESPArguments,
+        _ client: RedisConnection, isInExec: Bool = false, _ arguments: RESPArguments,
         node: Node, output: inout IOBuffer
     ) {
         do throws(GrepOptionError) {

@@ -41,7 +41,7 @@ struct HelloOptions {
     }
 
     /// Changes the client's settings and returns the server's properties.
-    func apply(to client: RedisCommandContext, _ node: Node) -> CommandReply {
+    func apply(to client: RedisConnection, _ node: Node) -> CommandReply {
         (client.state.version, client.state.name) = (version, name)
         let mode = node.context.configuration.respMode == .cluster ? "cluster" : "standalone"
         return .fields([

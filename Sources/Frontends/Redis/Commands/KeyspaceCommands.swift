@@ -23,7 +23,7 @@ enum KeyspaceCommands {
 
     /// Implements DBSIZE.
     private static func countKeys(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         let filter = client.keyFilter(for: arguments)
@@ -37,7 +37,7 @@ enum KeyspaceCommands {
 
     /// Implements KEYS.
     private static func listKeys(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         var filter = client.keyFilter(for: arguments)
@@ -53,7 +53,7 @@ enum KeyspaceCommands {
 
     /// Implements RANDOMKEY.
     private static func randomKey(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         var keyScan = KeyScan(format: .randomKey, filter: client.keyFilter(for: arguments))
@@ -67,7 +67,7 @@ enum KeyspaceCommands {
     }
 
     private static func scan(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         do throws(RESPArgumentError) {
@@ -92,7 +92,7 @@ enum KeyspaceCommands {
     }
 
     private static func start(
-        _ client: RedisCommandContext, _ keyScan: KeyScan, _ arguments: RESPArguments,
+        _ client: RedisConnection, _ keyScan: KeyScan, _ arguments: RESPArguments,
         node: Node,
         output: borrowing IOBuffer
     ) {
@@ -105,7 +105,7 @@ enum KeyspaceCommands {
     /// Implements FLUSHALL and FLUSHDB. The ASYNC and SYNC options are accepted and make no
     /// difference.
     private static func flush(
-        _ client: RedisCommandContext, onlyDatabase: Bool = false, _ arguments: RESPArguments,
+        _ client: RedisConnection, onlyDatabase: Bool = false, _ arguments: RESPArguments,
         node: Node, output: inout IOBuffer
     ) {
         guard
@@ -121,7 +121,7 @@ enum KeyspaceCommands {
     }
 }
 
-extension RedisCommandContext {
+extension RedisConnection {
     /// Selects the keys of the selected database that the client may list with a command.
     fileprivate func keyFilter(for command: RESPArguments) -> KeyFilter {
         KeyFilter(database: state.database, scope: scope(of: command))

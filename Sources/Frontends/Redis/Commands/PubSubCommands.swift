@@ -52,7 +52,7 @@ enum PubSubCommands {
 
     /// Implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
     private static func subscribe(
-        _ client: RedisCommandContext, to kind: Subscriptions.Kind, _ arguments: RESPArguments,
+        _ client: RedisConnection, to kind: Subscriptions.Kind, _ arguments: RESPArguments,
         node: Node, output: inout IOBuffer
     ) {
         if let error = lengthError(in: arguments.dropFirst(), isShard: kind == .shard) {
@@ -72,7 +72,7 @@ enum PubSubCommands {
 
     /// Implements UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE.
     private static func unsubscribe(
-        _ client: RedisCommandContext, from kind: Subscriptions.Kind, _ arguments: RESPArguments,
+        _ client: RedisConnection, from kind: Subscriptions.Kind, _ arguments: RESPArguments,
         node: Node, output: inout IOBuffer
     ) {
         let names =
@@ -90,7 +90,7 @@ enum PubSubCommands {
     /// Implements PUBLISH and SPUBLISH. The message is sent once the client's earlier commands have
     /// completed, so that a subscriber can read what they wrote.
     private static func publish(
-        _ client: RedisCommandContext, toShard: Bool = false, _ arguments: RESPArguments,
+        _ client: RedisConnection, toShard: Bool = false, _ arguments: RESPArguments,
         node: Node,
         output: inout IOBuffer
     ) {
@@ -114,7 +114,7 @@ enum PubSubCommands {
     }
 
     private static func confirm(
-        _ client: RedisCommandContext, _ kind: Subscriptions.Kind, _ verb: String, _ name: [UInt8]?,
+        _ client: RedisConnection, _ kind: Subscriptions.Kind, _ verb: String, _ name: [UInt8]?,
         _ node: Node, _ output: inout IOBuffer
     ) {
         let count = node.pubSub.subscriptions.count(of: client.id, inGroupOf: kind)
@@ -129,7 +129,7 @@ enum PubSubCommands {
 
     /// Implements the PUBSUB subcommands.
     private static func pubsub(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let isShard = subcommand.hasPrefix("SHARD")

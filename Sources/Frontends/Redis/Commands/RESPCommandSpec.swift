@@ -8,7 +8,7 @@ import GrepvineTransport
 struct RESPCommandSpec: Sendable {
     /// Executes a command, given the client, the arguments, the node and the output buffer.
     typealias Handler =
-        @Sendable (RedisCommandContext, RESPArguments, Node, inout IOBuffer) -> Void
+        @Sendable (RedisConnection, RESPArguments, Node, inout IOBuffer) -> Void
 
     /// The special treatment that a queued command gets from EXEC.
     enum ExecRole {
@@ -108,7 +108,7 @@ struct RESPCommandSpec: Sendable {
 /// reserved the reply for a response of the node.
 func replying(
     _ body:
-        @escaping @Sendable (RedisCommandContext, RESPArguments, Node) throws(RESPArgumentError) ->
+        @escaping @Sendable (RedisConnection, RESPArguments, Node) throws(RESPArgumentError) ->
         CommandReply?
 ) -> RESPCommandSpec.Handler {
     { client, arguments, node, output in

@@ -29,7 +29,7 @@ enum ScriptingCommands {
     /// Implements `EVAL script numkeys [key …] [argument …]`. For EVALSHA, the first argument is
     /// the script's SHA1 digest.
     private static func evaluate(
-        _ client: RedisCommandContext, _ command: CommandDefinition,
+        _ client: RedisConnection, _ command: CommandDefinition,
         _ arguments: RESPArguments, node: Node, output: inout IOBuffer
     ) {
         guard node.context.scriptEngine != nil else {
@@ -72,7 +72,7 @@ enum ScriptingCommands {
     }
 
     private static func function(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch subcommand {
@@ -84,7 +84,7 @@ enum ScriptingCommands {
     }
 
     private static func script(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {

@@ -67,7 +67,7 @@ enum ServerCommands {
     ]
 
     private static func info(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node,
         output: inout IOBuffer
     ) {
         let sections = arguments.dropFirst().map { String(argument: $0).lowercasedKeyword }
@@ -77,7 +77,7 @@ enum ServerCommands {
     }
 
     private static func time(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         let milliseconds = node.now.wall.milliseconds
         return .texts([String(milliseconds / 1000), String(milliseconds % 1000 * 1000)])
@@ -86,7 +86,7 @@ enum ServerCommands {
     /// Implements WAIT without blocking: an acknowledged write is already on as many replicas as
     /// its consistency level requires. At LOCAL_QUORUM that depends on the key, and may be one.
     private static func wait(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         let owners = node.context.topology?.ownersPerPartition ?? 1
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
@@ -95,7 +95,7 @@ enum ServerCommands {
     }
 
     private static func module(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         guard subcommand == "LIST" else {
@@ -105,7 +105,7 @@ enum ServerCommands {
     }
 
     private static func slowlog(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         // An entry holds only the start of a key, which cannot be matched against patterns.
@@ -150,7 +150,7 @@ enum ServerCommands {
     }
 
     private static func latency(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let spikes = client.commandStats.spikes
@@ -191,7 +191,7 @@ enum ServerCommands {
     }
 
     private static func histogram(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) -> CommandReply {
         let names = Set(arguments.dropFirst(2).map { String(argument: $0).lowercasedKeyword })
         var found: [CommandReply] = []

@@ -14,7 +14,7 @@ enum StringCommands {
     ]
 
     static func set(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard !SetOptions.needsAtomicCommand(arguments) else {
@@ -32,7 +32,7 @@ enum StringCommands {
 
     /// Implements SETEX and PSETEX.
     static func set(
-        _ client: RedisCommandContext, expiring format: ExpiryFormat, _ arguments: RESPArguments,
+        _ client: RedisConnection, expiring format: ExpiryFormat, _ arguments: RESPArguments,
         node: Node, output: inout IOBuffer
     ) {
         let now = node.now.wall
@@ -51,7 +51,7 @@ enum StringCommands {
 
     /// Implements MSET.
     private static func setPairs(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard arguments.count % 2 == 1 else {

@@ -10,7 +10,7 @@ enum TrackingSubcommands {
 
     /// Implements CLIENT TRACKING.
     static func setTracking(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: Node
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
     ) throws(RESPArgumentError) -> CommandReply {
         let request = try Request(arguments)
         if let target = request.redirect { try checkRedirect(from: client, to: target) }
@@ -29,7 +29,7 @@ enum TrackingSubcommands {
 
     /// Implements CLIENT CACHING.
     static func setCaching(
-        _ client: RedisCommandContext, _ arguments: RESPArguments
+        _ client: RedisConnection, _ arguments: RESPArguments
     ) -> CommandReply {
         let error: String? =
             switch (client.state.tracking?.selection, keyword(arguments[2])) {
@@ -49,7 +49,7 @@ enum TrackingSubcommands {
     }
 
     /// Implements CLIENT TRACKINGINFO.
-    static func describe(_ client: RedisCommandContext) -> CommandReply {
+    static func describe(_ client: RedisConnection) -> CommandReply {
         let flags = client.state.tracking?.flags ?? ["off"]
         let prefixes = client.state.tracking?.options.prefixes ?? []
         return .fields([
@@ -60,7 +60,7 @@ enum TrackingSubcommands {
     }
 
     private static func checkRedirect(
-        from client: RedisCommandContext, to target: UInt64
+        from client: RedisConnection, to target: UInt64
     ) throws(RESPArgumentError) {
         // Another user's connection must not receive messages that it has not asked for.
         guard let user = client.commandStats.users[target],
@@ -105,7 +105,7 @@ enum TrackingSubcommands {
         }
 
         /// Returns the client's state after tracking is turned on. Prefixes accumulate.
-        func applied(to client: RedisCommandContext) throws(RESPArgumentError) -> TrackingState {
+        func applied(to client: RedisConnection) throws(RESPArgumentError) -> TrackingState {
             let (old, isBroadcast) = (client.state.tracking, flags.contains("BCAST"))
             let selection: TrackingState.Selection =
                 flags.contains("OPTIN") ? .optIn : flags.contains("OPTOUT") ? .optOut : .all

@@ -36,7 +36,7 @@ enum TransactionCommands {
 
     /// Queues a command that was admitted after MULTI. A rejected command makes the next EXEC fail.
     static func enqueue(
-        _ client: RedisCommandContext, _ spec: RESPCommandSpec, _ arguments: RESPArguments,
+        _ client: RedisConnection, _ spec: RESPCommandSpec, _ arguments: RESPArguments,
         node: Node, output: inout IOBuffer
     ) {
         if let form = spec.access.form(count: arguments.count, { Array(arguments[$0]) }),
@@ -67,13 +67,13 @@ enum TransactionCommands {
     }
 
     private static func rejectAndAbort(
-        _ client: RedisCommandContext, _ text: String, _ output: inout IOBuffer
+        _ client: RedisConnection, _ text: String, _ output: inout IOBuffer
     ) {
         client.state.multiState?.isAborted = true
         client.reply(error: text, &output)
     }
 
-    private static func multi(_ client: RedisCommandContext, output: inout IOBuffer) {
+    private static func multi(_ client: RedisConnection, output: inout IOBuffer) {
         guard client.state.multiState == nil else {
             return rejectAndAbort(client, "ERR MULTI calls can not be nested", &output)
         }
@@ -81,7 +81,7 @@ enum TransactionCommands {
         client.reply(&output) { $0.appendOK() }
     }
 
-    private static func discard(_ client: RedisCommandContext, output: inout IOBuffer) {
+    private static func discard(_ client: RedisConnection, output: inout IOBuffer) {
         guard client.state.multiState != nil else {
             return client.reply(error: "ERR DISCARD without MULTI", &output)
         }
@@ -92,7 +92,7 @@ enum TransactionCommands {
     private static let maxWatchedKeys = 100_000
 
     private static func watch(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard client.state.multiState == nil else {
@@ -119,7 +119,7 @@ enum TransactionCommands {
     /// cheaper than a transaction, unless it is a watched key without a record (rule C9). A block
     /// that would have to wait for its turn joins the connection's other transactions instead.
     private static func exec(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: Node,
+        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
         guard let multiState = client.state.multiState else {
@@ -131,7 +131,7 @@ enum TransactionCommands {
             return client.reply(
                 error: "EXECABORT Transaction discarded because of previous errors.", &output)
         }
-        if let error = client.refusal(ofQueued: multiState.commands, node: node) {
+        if let error = client.gate.refusal(ofQueued: multiState.commands, node: node) {
             return client.reply(error: error, &output)
         }
         // Abort unless WATCH obtained a version for every key.
