@@ -1,14 +1,14 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// The reason why a command did not run: an error for the client, or input that must be loaded
 /// first.
-struct CommandFailure: Error {
-    let text: String
+package struct CommandFailure: Error {
+    package let text: String
     let code: CommandReply.ErrorCode
     /// Whether the command runs again once the keys or chunks that it has requested are loaded.
     private(set) var isMissingInput = false
 
-    init(text: String, _ code: CommandReply.ErrorCode = .other) {
+    package init(text: String, _ code: CommandReply.ErrorCode = .other) {
         (self.text, self.code) = (text, code)
     }
 
@@ -34,12 +34,12 @@ struct CommandFailure: Error {
 
     static let corruptChunks = CommandFailure(
         text: "ERR the collection is corrupt: its chunk index is invalid")
-    static let syntax = CommandFailure(text: "ERR syntax error")
-    static let notInteger = CommandFailure(
+    package static let syntax = CommandFailure(text: "ERR syntax error")
+    package static let notInteger = CommandFailure(
         text: "ERR value is not an integer or out of range", .notInteger)
     static let wrongArity = CommandFailure(text: "ERR wrong number of arguments")
     static let notPositive = CommandFailure(text: "ERR value is out of range, must be positive")
     static let notFloat = CommandFailure(text: "ERR value is not a valid float")
-    static let wrongType = CommandFailure(
+    package static let wrongType = CommandFailure(
         text: "WRONGTYPE Operation against a key holding the wrong kind of value", .wrongType)
 }

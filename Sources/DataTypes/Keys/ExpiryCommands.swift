@@ -1,10 +1,10 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// Converts the EX, PX, EXAT and PXAT arguments of a command to an expiry time.
-enum ExpiryArgument {
+package enum ExpiryArgument {
     /// Returns the expiry time for a number of seconds or milliseconds. Throws if the number is
     /// below `minimum` or the time overflows.
-    static func time(
+    package static func time(
         _ unit: String, _ number: Int64, _ now: GrepvineTime, command: String, minimum: Int64 = 1
     ) throws(CommandFailure) -> GrepvineTime {
         guard number >= minimum, let time = time(unit, number, now) else {

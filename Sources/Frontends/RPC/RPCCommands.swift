@@ -50,10 +50,7 @@ struct RPCCommands {
     func start(_ id: RequestID, by caller: Caller, deadline: Duration?, node: Node) {
         let plan = ExecPlan(commands, node: node)
         if let script = plan.steps.first(where: { $0.position == nil }) {
-            let hasEngine = node.context.scriptEngine != nil
-            let text =
-                hasEngine
-                ? ScriptingCommands.error(forCall: script.arguments) : ScriptError.noEngine
+            let text = ScriptingCommands.error(forCall: script.arguments, node)
             return node.context.reply(.atomic(.error(text), .zero), to: id)
         }
         var transaction = Transaction(.commands(plan.dataCommands))

@@ -5,9 +5,6 @@ import GrepvineStorage
 
 /// The texts of error replies that several commands share.
 enum ErrorReply {
-    static let wrongType =
-        "WRONGTYPE Operation against a key holding the wrong kind of value"
-
     static func outOfMemory(_ node: Node) -> String {
         if node.replica.store.segmentLog?.isOutOfDescriptors == true {
             return "OOM \(NodeContext.descriptorRemedy); nothing was written"

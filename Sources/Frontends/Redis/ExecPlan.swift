@@ -139,10 +139,7 @@ extension RedisConnection {
             } else if step.position == nil, let error = gate.refusal(ofDeferred: step, node: node) {
                 reply(error: error, &output)
             } else if step.spec.definition.isScript {
-                let message =
-                    node.context.scriptEngine == nil
-                    ? ScriptError.noEngine : ScriptingCommands.error(forCall: step.arguments)
-                reply(error: message, &output)
+                reply(error: ScriptingCommands.error(forCall: step.arguments, node), &output)
             } else {
                 var handler = step.spec.handler
                 if case .handler(let replacement) = step.spec.execRole { handler = replacement }

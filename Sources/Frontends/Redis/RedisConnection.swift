@@ -383,19 +383,20 @@ extension RedisConnection {
         case (.set, 5):
             let option = ParsedCommand.packed(parser[command, 3])
             guard option == Self.ex || option == Self.px,
-                let end = expiry(parser[command, 4], option == Self.ex ? .seconds : .milliseconds)
+                let end = expiry(parser[command, 4], inSeconds: option == Self.ex)
             else { return nil }
             return FastSet(number: Self.setNumber, value: parser[command, 2], expiry: end)
         case (.setex, 4):
-            guard let end = expiry(parser[command, 2], .seconds) else { return nil }
+            guard let end = expiry(parser[command, 2], inSeconds: true) else { return nil }
             return FastSet(number: Self.setexNumber, value: parser[command, 3], expiry: end)
         default: return nil
         }
     }
 
     /// Converts a TTL argument to an expiry time. Returns nil unless the TTL is a positive integer.
-    private func expiry(_ ttl: UnsafeRawBufferPointer, _ format: ExpiryFormat) -> GrepvineTime? {
-        format.time(ttl, now: lastInputTime.wall).flatMap { $0 > lastInputTime.wall ? $0 : nil }
+    private func expiry(_ ttl: UnsafeRawBufferPointer, inSeconds: Bool) -> GrepvineTime? {
+        let now = lastInputTime.wall
+        return now.adding(ttl: ttl, inSeconds: inSeconds).flatMap { $0 > now ? $0 : nil }
     }
 
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
@@ -407,7 +408,7 @@ extension RedisConnection {
         case .needsCoordinator: return false
         case .absent: output.appendNull(state.version)
         case .value(let record) where record.contentType.isCollection:
-            reply(error: ErrorReply.wrongType, &output)
+            reply(error: CommandFailure.wrongType.text, &output)
         case .value(let record):
             guard node.context.mayReply(with: record.valueLength, to: id) else { return false }
             output.appendBulk(record.value)

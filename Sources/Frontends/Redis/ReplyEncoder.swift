@@ -277,7 +277,7 @@ extension ReplyEncoder {
     ) {
         guard let value else { return output.appendNull(version) }
         guard !value.contentType.isCollection else {
-            return output.appendError(ErrorReply.wrongType)
+            return output.appendError(CommandFailure.wrongType.text)
         }
         output.appendBulk(value.bytes)
     }

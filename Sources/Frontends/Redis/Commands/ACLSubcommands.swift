@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineServices
@@ -9,7 +10,7 @@ enum ACLSubcommands {
 
     static func run(
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(RESPArgumentError) -> CommandReply? {
+    ) throws(CommandFailure) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         let rest = arguments.dropFirst(2).compactMap { String(validating: $0, as: UTF8.self) }
         guard rest.count == arguments.count - 2 else {
@@ -92,7 +93,7 @@ enum ACLSubcommands {
     /// Implements ACL LOG. It leaves out refused keys that the caller may not read.
     private static func log(
         _ client: RedisConnection, _ argument: String, _ node: Node
-    ) throws(RESPArgumentError) -> CommandReply {
+    ) throws(CommandFailure) -> CommandReply {
         guard argument.uppercasedKeyword != "RESET" else {
             node.access.log.reset()
             return .ok

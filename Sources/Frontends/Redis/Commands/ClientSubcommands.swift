@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 package import GrepvineReplication
@@ -7,7 +8,7 @@ package import GrepvineServices
 enum ClientSubcommands {
     static func run(
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(RESPArgumentError) -> CommandReply? {
+    ) throws(CommandFailure) -> CommandReply? {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
         case ("ID", 2): return .integer(Int64(clamping: client.id))
@@ -96,7 +97,7 @@ enum ClientSubcommands {
 
     private static func setReplyMode(
         _ client: RedisConnection, _ arguments: RESPArguments
-    ) throws(RESPArgumentError) -> CommandReply? {
+    ) throws(CommandFailure) -> CommandReply? {
         switch String(argument: arguments[2]).uppercasedKeyword {
         case "OFF": client.queue.setMode(.off)
         case "SKIP": client.queue.setMode(.skipsNext)
@@ -139,7 +140,7 @@ enum ClientSubcommands {
     /// number of clients closed.
     private static func kill(
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(RESPArgumentError) -> CommandReply? {
+    ) throws(CommandFailure) -> CommandReply? {
         var filter = ClientFilter(ids: nil)
         if arguments.count == 3 {
             filter.address = String(argument: arguments[2])
@@ -157,7 +158,7 @@ extension ClientFilter {
     /// Parses the filters of CLIENT KILL. The requesting client is excluded unless SKIPME is `no`.
     init(
         killing arguments: RESPArguments, by requester: UInt64, users: [UInt64: String]
-    ) throws(RESPArgumentError) {
+    ) throws(CommandFailure) {
         self.init(ids: nil)
         except = requester
         guard arguments.count % 2 == 0 else { throw .syntax }
@@ -166,7 +167,7 @@ extension ClientFilter {
             switch String(decoding: arguments[index].prefix(8), as: UTF8.self).uppercasedKeyword {
             case "ID":
                 guard let id = UInt64(value), id > 0 else {
-                    throw RESPArgumentError(text: "ERR client-id should be greater than 0")
+                    throw CommandFailure(text: "ERR client-id should be greater than 0")
                 }
                 ids = [id].filter { ids?.contains($0) ?? true }
             case "USER":
@@ -181,7 +182,7 @@ extension ClientFilter {
     }
 
     /// Parses CLIENT LIST [TYPE type] [ID id …].
-    init(_ arguments: RESPArguments) throws(RESPArgumentError) {
+    init(_ arguments: RESPArguments) throws(CommandFailure) {
         self.init(ids: nil)
         var index = 2
         while index < arguments.count {
@@ -200,17 +201,17 @@ extension ClientFilter {
             index += 1
             while index < arguments.count {
                 guard let id = UInt64(String(decoding: arguments[index], as: UTF8.self)), id > 0
-                else { throw RESPArgumentError(text: "ERR Invalid client ID") }
+                else { throw CommandFailure(text: "ERR Invalid client ID") }
                 ids?.append(id)
                 index += 1
             }
         }
     }
 
-    private static func clientType(_ name: String) throws(RESPArgumentError) -> String {
+    private static func clientType(_ name: String) throws(CommandFailure) -> String {
         guard ["normal", "master", "replica", "slave", "pubsub"].contains(name.lowercasedKeyword)
         else {
-            throw RESPArgumentError(text: "ERR Unknown client type '\(name)'")
+            throw CommandFailure(text: "ERR Unknown client type '\(name)'")
         }
         return name.lowercasedKeyword
     }

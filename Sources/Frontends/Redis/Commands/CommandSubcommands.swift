@@ -6,7 +6,7 @@ import GrepvineEngine
 enum CommandSubcommands {
     static func run(
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(RESPArgumentError) -> CommandReply {
+    ) throws(CommandFailure) -> CommandReply {
         let subcommand = arguments.count > 1 ? String(argument: arguments[1]).uppercasedKeyword : ""
         let named = arguments.dropFirst(2).map { RESPCommandSpec.named($0) }
         switch subcommand {
@@ -72,7 +72,7 @@ enum CommandSubcommands {
         ])
     }
 
-    private static func list(_ arguments: RESPArguments) throws(RESPArgumentError) -> CommandReply {
+    private static func list(_ arguments: RESPArguments) throws(CommandFailure) -> CommandReply {
         var specs = RESPCommandSpec.table
         if arguments.count > 2 {
             guard arguments.count == 5,

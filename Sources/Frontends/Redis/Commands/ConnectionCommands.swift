@@ -60,7 +60,7 @@ enum ConnectionCommands {
         output: inout IOBuffer
     ) {
         guard arguments.count <= 3 else {
-            return client.reply(error: RESPArgumentError.syntax.text, &output)
+            return client.reply(error: CommandFailure.syntax.text, &output)
         }
         let credentials = Credentials(
             user: arguments.count == 3 ? String(argument: arguments[1]) : nil,
@@ -109,13 +109,13 @@ enum ConnectionCommands {
         _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
         output: inout IOBuffer
     ) {
-        do throws(RESPArgumentError) {
+        do throws(CommandFailure) {
             var options = try HelloOptions(arguments, client.state)
             if let credentials = options.credentials.take() {
                 return client.logIn(credentials, hello: options, node: node, output: &output)
             }
             guard client.caller.isAuthenticated else {
-                throw RESPArgumentError(
+                throw CommandFailure(
                     text: "NOAUTH HELLO must be called with the client already authenticated, or"
                         + " with the option AUTH <user> <password>")
             }
@@ -127,7 +127,7 @@ enum ConnectionCommands {
 
     private static func select(
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(RESPArgumentError) -> CommandReply {
+    ) throws(CommandFailure) -> CommandReply {
         guard let number = Int(String(decoding: arguments[1], as: UTF8.self)) else {
             throw .notInteger
         }

@@ -9,44 +9,36 @@ import GrepvineTransport
 enum DataCommands {
     static let specs: [RESPCommandSpec] =
         AtomicCommand.commands.map { RESPCommandSpec($0, handler(of: $0)) }
-        + TransactionContext.commands.map { command in
-            RESPCommandSpec(command) { runMultiKey($0, command, $1, node: $2, output: &$3) }
-        }
+        + TransactionContext.commands.map { RESPCommandSpec($0, multiKeyHandler(of: $0)) }
 
     /// Returns the handler of a single-key command. A route uses an ordinary read or write where
     /// possible, to avoid a Paxos round.
     private static func handler(of command: CommandDefinition) -> RESPCommandSpec.Handler {
         switch command.route {
-        case .value: return { read($0, .get, $1, node: $2, output: $3) }
-        case .length: return { read($0, .length, $1, node: $2, output: $3) }
-        case .existence: return { read($0, .existingCount, $1, node: $2, output: $3) }
-        case .type: return { read($0, .type, $1, node: $2, output: $3) }
-        case .ttl(let milliseconds):
-            return { read($0, .ttl(milliseconds: milliseconds), $1, node: $2, output: $3) }
-        case .expiryTime(let milliseconds):
-            return { read($0, .expiryTime(milliseconds: milliseconds), $1, node: $2, output: $3) }
-        case .set: return StringCommands.set(_:_:node:output:)
-        case .setWithTTL(let milliseconds):
-            let unit: ExpiryFormat = milliseconds ? .milliseconds : .seconds
-            return { StringCommands.set($0, expiring: unit, $1, node: $2, output: &$3) }
+        case .value: reading(.get)
+        case .length: reading(.length)
+        case .existence: reading(.existingCount)
+        case .type: reading(.type)
+        case .ttl(let milliseconds): reading(.ttl(milliseconds: milliseconds))
+        case .expiryTime(let milliseconds): reading(.expiryTime(milliseconds: milliseconds))
+        case .set: submitting(StringCommands.set)
+        case .setWithTTL(let milliseconds): StringCommands.setWithTTL(inSeconds: !milliseconds)
         case .delete:
-            return {
+            submitting {
                 let deletes = PendingCommand(.delete, .existingCount, requestCount: $1.count - 1)
-                writeKeys($0, deletes, $1, node: $2, output: $3)
+                return writeKeys($0, deletes, $1, $2)
             }
-        case .script, .select, nil: return defaultHandler(of: command)
+        case .script, .select, nil: defaultHandler(of: command)
         }
     }
 
-    /// Submits one read for each key argument of the command.
-    static func read(
-        _ client: RedisConnection, _ format: ReplyFormat, _ arguments: RESPArguments,
-        node: Node,
-        output: borrowing IOBuffer
-    ) {
-        client.submit(
-            PendingCommand(.get, format, requestCount: arguments.count - 1), arguments, node: node,
-            output: output)
+    /// Returns a handler that submits one read for each key argument of the command.
+    static func reading(_ format: @autoclosure @escaping @Sendable () -> ReplyFormat)
+        -> RESPCommandSpec.Handler
+    {
+        submitting { _, arguments, _ in
+            PendingCommand(.get, format(), requestCount: arguments.count - 1)
+        }
     }
 
     /// Returns the handler if there is no route. A write, or a read of a collection that may be
@@ -54,16 +46,16 @@ enum DataCommands {
     /// fetches the value and evaluates the command locally.
     private static func defaultHandler(of definition: CommandDefinition) -> RESPCommandSpec.Handler
     {
-        guard !definition.isWrite else { return { write($0, $1, node: $2, output: $3) } }
+        guard !definition.isWrite else {
+            return submitting { client, arguments, _ in write(client, arguments) }
+        }
         let withoutArguments = AtomicCommand(definition.name)
         let readsElements = definition.readsElements
         let isRandom = definition.elements == .random
         let mayRepeat = isRandom || definition.elements == .values
-        return { client, arguments, node, output in
+        return submitting { client, arguments, node in
             if mayRepeat, hasInflatedReply(arguments, isRandom: isRandom, node: node) {
-                let transaction = Transaction(.command(arguments.map { Array($0) }))
-                return client.submit(
-                    PendingCommand(transaction), arguments, node: node, output: output)
+                return PendingCommand(Transaction(.command(arguments.map { Array($0) })))
             }
             let command =
                 arguments.count == 2
@@ -74,11 +66,9 @@ enum DataCommands {
                 command.hasComplexPath
                 || readsElements && !client.state.cachesReply
                     && node.mayBeChunked(arguments[1], readBy: client.id)
-            client.submit(
-                PendingCommand(
-                    needsPaxos ? .atomic(command) : .get,
-                    .readCommand(command, of: GrepvineKey(Array(arguments[1])))),
-                arguments, node: node, output: output)
+            return PendingCommand(
+                needsPaxos ? .atomic(command) : .get,
+                .readCommand(command, of: GrepvineKey(Array(arguments[1]))))
         }
     }
 
@@ -104,67 +94,54 @@ enum DataCommands {
     }
 
     /// Runs a write of one key as an atomic command.
-    static func write(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: borrowing IOBuffer
-    ) {
+    static func write(_ client: RedisConnection, _ arguments: RESPArguments) -> PendingCommand {
         let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
         let command = AtomicCommand(named: name, arguments)
         guard !client.state.needsOwnVersions else {
             let transaction = Transaction(.command(arguments.map { Array($0) }))
-            return client.submit(
-                PendingCommand(transaction, command.writeFormat), arguments, node: node,
-                output: output)
+            return PendingCommand(transaction, command.writeFormat)
         }
-        client.submit(
-            PendingCommand(.atomic(command), command.writeFormat),
-            arguments, node: node, output: output)
+        return PendingCommand(.atomic(command), command.writeFormat)
     }
 
     /// Maximum size in bytes of a write that runs as a transaction. It leaves room for the
     /// record headers under the limit of a transaction.
     private static let maxAtomicWriteSize = 112 << 20
 
-    /// Runs MSET, DEL or UNLINK as a transaction. Submits `separate`, with one request for each
+    /// Runs MSET, DEL or UNLINK as a transaction. Returns `separate`, with one request for each
     /// key, if there is only one, the connection writes at ONE, or the command is too large.
     static func writeKeys(
         _ client: RedisConnection, _ separate: PendingCommand, _ arguments: RESPArguments,
-        node: Node, output: borrowing IOBuffer
-    ) {
+        _ node: Node
+    ) -> PendingCommand {
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
         guard separate.requestCount > 1,
             separate.requestCount <= node.context.limits.maxTransactionKeys,
             level != .one,
             arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize,
             !node.context.configuration.plantedBugs.contains(.separateWrites)
-        else { return client.submit(separate, arguments, node: node, output: output) }
+        else { return separate }
         var transaction = Transaction(.command(arguments.map { Array($0) }))
         transaction.writeLevel = level == .all ? .all : .quorum
-        client.submit(PendingCommand(transaction), arguments, node: node, output: output)
+        return PendingCommand(transaction)
     }
 
-    /// Runs a multi-key or blocking command as a transaction.
-    private static func runMultiKey(
-        _ client: RedisConnection, _ command: CommandDefinition, _ arguments: RESPArguments,
-        node: Node, output: inout IOBuffer
-    ) {
-        let argv = arguments.map { Array($0) }
-        var transaction = Transaction(.command(argv))
-        do throws(RESPArgumentError) {
+    /// Returns a handler that runs a multi-key or blocking command as a transaction.
+    private static func multiKeyHandler(of command: CommandDefinition) -> RESPCommandSpec.Handler {
+        submitting { (_, arguments, _) throws(CommandFailure) in
+            let argv = arguments.map { Array($0) }
+            var transaction = Transaction(.command(argv))
             transaction.blockTimeout = try blockingTimeout(command.blocking, argv)
-        } catch {
-            return client.reply(error: error.text, &output)
+            return PendingCommand(
+                transaction, command.usesNullArray ? .nullableArray : .commandReply)
         }
-        client.submit(
-            PendingCommand(transaction, command.usesNullArray ? .nullableArray : .commandReply),
-            arguments, node: node, output: output)
     }
 
     /// Parses the timeout of a blocking command. Returns nil if the command does not block; a
     /// timeout of 0 blocks indefinitely.
     fileprivate static func blockingTimeout(
         _ blocking: CommandDefinition.BlockingTimeout, _ argv: [[UInt8]]
-    ) throws(RESPArgumentError) -> Duration? {
+    ) throws(CommandFailure) -> Duration? {
         var text = argv[1]
         var unit = 1000.0
         switch blocking {
@@ -182,7 +159,7 @@ enum DataCommands {
             unit = 1
         }
         guard let timeout = Double(decimal: text), timeout >= 0 else {
-            throw RESPArgumentError(text: "ERR timeout is not a float or out of range")
+            throw CommandFailure(text: "ERR timeout is not a float or out of range")
         }
         return timeout == 0 || timeout > 1e9
             ? .seconds(Int64.max) : .milliseconds(Int64(timeout * unit))

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
@@ -10,11 +11,11 @@ struct HelloOptions {
     var credentials: Credentials?
 
     /// Parses the arguments. Settings that they omit keep their values from `state`.
-    init(_ arguments: RESPArguments, _ state: ClientState) throws(RESPArgumentError) {
+    init(_ arguments: RESPArguments, _ state: ClientState) throws(CommandFailure) {
         (version, name) = (state.version, state.name)
         guard arguments.count > 1 else { return }
         guard let requested = UInt8(String(argument: arguments[1])).flatMap(RESPVersion.init) else {
-            throw RESPArgumentError(text: "NOPROTO unsupported protocol version")
+            throw CommandFailure(text: "NOPROTO unsupported protocol version")
         }
         version = requested
         var index = 2
@@ -24,7 +25,7 @@ struct HelloOptions {
             case "SETNAME" where index + 1 < arguments.count:
                 name = String(argument: arguments[index + 1])
                 guard ClientState.isValidName(name) else {
-                    throw RESPArgumentError(text: ErrorReply.invalidName("Client names"))
+                    throw CommandFailure(text: ErrorReply.invalidName("Client names"))
                 }
                 index += 2
             case "AUTH" where index + 2 < arguments.count:
@@ -34,7 +35,7 @@ struct HelloOptions {
                 index += 3
             // The word is not repeated, because it may be a misplaced password.
             default:
-                throw RESPArgumentError(
+                throw CommandFailure(
                     text: "ERR Syntax error in HELLO option at argument \(index)")
             }
         }

@@ -8,54 +8,39 @@ import GrepvineTransport
 /// Commands that count, list or delete the keys of the whole cluster.
 enum KeyspaceCommands {
     static let specs: [RESPCommandSpec] = [
-        RESPCommandSpec(.touch) {
-            DataCommands.read($0, .existingCount, $1, node: $2, output: $3)
-        },
-        RESPCommandSpec(.dbsize, countKeys),
-        RESPCommandSpec(.keys, listKeys),
-        RESPCommandSpec(.randomkey, randomKey),
-        RESPCommandSpec(.scan, scan),
-        RESPCommandSpec(.flushall) { flush($0, $1, node: $2, output: &$3) },
-        RESPCommandSpec(.flushdb) {
-            flush($0, onlyDatabase: true, $1, node: $2, output: &$3)
-        },
+        RESPCommandSpec(.touch, DataCommands.reading(.existingCount)),
+        RESPCommandSpec(.dbsize, submitting(countKeys)),
+        RESPCommandSpec(.keys, submitting(listKeys)),
+        RESPCommandSpec(.randomkey, submitting(randomKey)),
+        RESPCommandSpec(.scan, submitting(scan)),
+        RESPCommandSpec(.flushall, flushing(onlyDatabase: false)),
+        RESPCommandSpec(.flushdb, flushing(onlyDatabase: true)),
     ]
 
     /// Implements DBSIZE.
     private static func countKeys(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
+    ) throws(CommandFailure) -> PendingCommand {
         let filter = client.keyFilter(for: arguments)
         // Nodes keep a count only of the whole of database 0.
         let scansAll =
             filter.database != 0 || filter.scope?.covers(DatabaseSet(database: 0)) == false
-        start(
-            client, KeyScan(format: .keyCount, filter: filter, scansAll: scansAll),
-            arguments, node: node, output: output)
+        return try start(KeyScan(format: .keyCount, filter: filter, scansAll: scansAll))
     }
 
     /// Implements KEYS.
     private static func listKeys(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
+    ) throws(CommandFailure) -> PendingCommand {
         var filter = client.keyFilter(for: arguments)
         filter.pattern = Array(arguments[1])
-        if let text = filter.pattern.flatMap(RedisGlob.lengthError) {
-            return client.reply(error: text, &output)
-        }
-        start(
-            client, KeyScan(format: .allKeys, filter: filter, scansAll: true), arguments,
-            node: node,
-            output: output)
+        return try start(KeyScan(format: .allKeys, filter: filter, scansAll: true))
     }
 
     /// Implements RANDOMKEY.
     private static func randomKey(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+        _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
+    ) throws(CommandFailure) -> PendingCommand {
         var keyScan = KeyScan(format: .randomKey, filter: client.keyFilter(for: arguments))
         if node.store.liveKeys > 1000 {
             keyScan.cursor = node.keyspaceQueries.randomCursor(node.context, node.replica)
@@ -63,61 +48,53 @@ enum KeyspaceCommands {
         } else {
             keyScan.scansAll = true
         }
-        start(client, keyScan, arguments, node: node, output: output)
+        return try start(keyScan)
     }
 
-    private static func scan(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
-        do throws(RESPArgumentError) {
-            var options = try ScanOptions.parse(arguments)
-            if let text = options.filter.pattern.flatMap(RedisGlob.lengthError) {
-                throw RESPArgumentError(text: text)
-            }
-            options.filter.database = client.state.database
-            options.filter.scope = client.scope(of: arguments)
-            // The keys of a scoped page are filtered while they are collected.
-            let replyFilter = options.filter.scope == nil ? options.filter : KeyFilter()
-            start(
-                client,
-                KeyScan(
-                    format: .scanPage(replyFilter), filter: options.filter,
-                    cursor: options.cursor,
-                    limit: options.count),
-                arguments, node: node, output: output)
-        } catch {
-            client.reply(error: error.text, &output)
+    private static func scan(_ client: RedisConnection, _ arguments: RESPArguments, _ node: Node)
+        throws(CommandFailure) -> PendingCommand
+    {
+        guard let cursor = UInt64(String(decoding: arguments[1], as: UTF8.self)) else {
+            throw CommandFailure(text: "ERR invalid cursor")
         }
+        guard arguments.count % 2 == 0 else { throw .syntax }
+        var (filter, limit) = (client.keyFilter(for: arguments), 10)
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let value = arguments[index + 1]
+            switch String(argument: arguments[index]).uppercasedKeyword {
+            case "MATCH": filter.pattern = Array(value)
+            case "COUNT":
+                guard let count = Int(String(decoding: value, as: UTF8.self)), count > 0 else {
+                    throw .notInteger
+                }
+                limit = min(count, 10_000)
+            case "TYPE":
+                let name = String(decoding: value, as: UTF8.self).lowercasedKeyword
+                filter.kind = GrepvineContentType.kind(redisName: name)
+            default: throw .syntax
+            }
+        }
+        // The keys of a scoped page are filtered while they are collected.
+        let format = ReplyFormat.scanPage(filter.scope == nil ? filter : KeyFilter())
+        return try start(KeyScan(format: format, filter: filter, cursor: cursor, limit: limit))
     }
 
-    private static func start(
-        _ client: RedisConnection, _ keyScan: KeyScan, _ arguments: RESPArguments,
-        node: Node,
-        output: borrowing IOBuffer
-    ) {
-        client.submit(
-            PendingCommand(.scan(keyScan), keyScan.format, isBarrier: true),
-            arguments, node: node,
-            output: output)
+    private static func start(_ keyScan: KeyScan) throws(CommandFailure) -> PendingCommand {
+        if let text = keyScan.filter.pattern.flatMap(RedisGlob.lengthError) {
+            throw CommandFailure(text: text)
+        }
+        return PendingCommand(.scan(keyScan), keyScan.format, isBarrier: true)
     }
 
-    /// Implements FLUSHALL and FLUSHDB. The ASYNC and SYNC options are accepted and make no
-    /// difference.
-    private static func flush(
-        _ client: RedisConnection, onlyDatabase: Bool = false, _ arguments: RESPArguments,
-        node: Node, output: inout IOBuffer
-    ) {
-        guard
-            arguments.dropFirst().allSatisfy({
-                ["SYNC", "ASYNC"].contains(String(argument: $0).uppercased())
-            })
-        else { return client.reply(error: RESPArgumentError.syntax.text, &output) }
-        let requestKind: PendingCommand.RequestKind = onlyDatabase ? .flushDatabase : .flush
-        client.submit(
-            PendingCommand(requestKind, .commandReply, isBarrier: true), arguments,
-            node: node,
-            output: output)
+    /// Returns the handler of FLUSHALL or FLUSHDB. The ASYNC and SYNC options are accepted and make
+    /// no difference.
+    private static func flushing(onlyDatabase: Bool) -> RESPCommandSpec.Handler {
+        submitting { (_, arguments, _) throws(CommandFailure) in
+            let options = arguments.dropFirst().lazy.map { String(argument: $0).uppercased() }
+            guard options.allSatisfy({ $0 == "SYNC" || $0 == "ASYNC" }) else { throw .syntax }
+            return PendingCommand(
+                onlyDatabase ? .flushDatabase : .flush, .commandReply, isBarrier: true)
+        }
     }
 }
 

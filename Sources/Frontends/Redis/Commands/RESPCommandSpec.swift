@@ -108,12 +108,27 @@ struct RESPCommandSpec: Sendable {
 /// reserved the reply for a response of the node.
 func replying(
     _ body:
-        @escaping @Sendable (RedisConnection, RESPArguments, Node) throws(RESPArgumentError) ->
+        @escaping @Sendable (RedisConnection, RESPArguments, Node) throws(CommandFailure) ->
         CommandReply?
 ) -> RESPCommandSpec.Handler {
     { client, arguments, node, output in
-        do throws(RESPArgumentError) {
+        do throws(CommandFailure) {
             if let reply = try body(client, arguments, node) { client.reply(reply, &output) }
+        } catch {
+            client.reply(error: error.text, &output)
+        }
+    }
+}
+
+/// Returns the handler of a command that the node answers. `body` returns the requests to submit.
+func submitting(
+    _ body:
+        @escaping @Sendable (RedisConnection, RESPArguments, Node) throws(CommandFailure) ->
+        PendingCommand
+) -> RESPCommandSpec.Handler {
+    { client, arguments, node, output in
+        do throws(CommandFailure) {
+            client.submit(try body(client, arguments, node), arguments, node: node, output: output)
         } catch {
             client.reply(error: error.text, &output)
         }

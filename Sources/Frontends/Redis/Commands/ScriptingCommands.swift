@@ -10,7 +10,11 @@ enum ScriptingCommands {
     static let specs = evaluationSpecs + managementSpecs
 
     private static let evaluationSpecs = CommandDefinition.scripts.map { command in
-        RESPCommandSpec(command) { evaluate($0, command, $1, node: $2, output: &$3) }
+        RESPCommandSpec(
+            command,
+            submitting { (client, arguments, node) throws(CommandFailure) in
+                try evaluate(client, command, arguments, node)
+            })
     }
 
     private static let managementSpecs: [RESPCommandSpec] = [
@@ -30,31 +34,29 @@ enum ScriptingCommands {
     /// the script's SHA1 digest.
     private static func evaluate(
         _ client: RedisConnection, _ command: CommandDefinition,
-        _ arguments: RESPArguments, node: Node, output: inout IOBuffer
-    ) {
-        guard node.context.scriptEngine != nil else {
-            return client.reply(error: ScriptError.noEngine, &output)
-        }
-        guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0,
+        _ arguments: RESPArguments, _ node: Node
+    ) throws(CommandFailure) -> PendingCommand {
+        guard node.context.scriptEngine != nil, let keys = Int64(decimal: Array(arguments[2])),
+            keys >= 0,
             keys <= arguments.count - 3,
             let text = command.route == .script(byHash: true)
                 ? node.scripts[String(argument: arguments[1])]
                 : node.scripts.source(arguments[1])
         else {
-            let message = error(forCall: arguments.map { Array($0) })
-            return client.reply(error: message, &output)
+            throw CommandFailure(text: error(forCall: arguments.map { Array($0) }, node))
         }
         let isReadOnly = !command.isWrite || forbidsWrites(text)
         let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
         let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
         var transaction = Transaction(.script(text, keys: names, arguments: values))
         (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
-        client.submit(PendingCommand(transaction), arguments, node: node, output: output)
+        return PendingCommand(transaction)
     }
 
-    /// Returns the error for a call of a script whose number of keys is invalid or, failing that,
-    /// whose digest is unknown.
-    static func error(forCall command: [[UInt8]]) -> String {
+    /// Returns the error for a call of a script that cannot run: the node has no engine, the number
+    /// of keys is invalid or, failing that, the digest is unknown.
+    static func error(forCall command: [[UInt8]], _ node: Node) -> String {
+        guard node.context.scriptEngine != nil else { return ScriptError.noEngine }
         guard let keys = Int64(decimal: command[2]), keys >= 0 else {
             return "ERR value is not an integer or out of range"
         }

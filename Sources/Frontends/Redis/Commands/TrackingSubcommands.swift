@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineServices
@@ -11,7 +12,7 @@ enum TrackingSubcommands {
     /// Implements CLIENT TRACKING.
     static func setTracking(
         _ client: RedisConnection, _ arguments: RESPArguments, _ node: Node
-    ) throws(RESPArgumentError) -> CommandReply {
+    ) throws(CommandFailure) -> CommandReply {
         let request = try Request(arguments)
         if let target = request.redirect { try checkRedirect(from: client, to: target) }
         switch keyword(arguments[2]) {
@@ -41,7 +42,7 @@ enum TrackingSubcommands {
                 "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
             case (_, "NO"):
                 "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
-            default: RESPArgumentError.syntax.text
+            default: CommandFailure.syntax.text
             }
         if let error { return .error(error) }
         client.state.tracking?.isOverridden = true
@@ -61,12 +62,12 @@ enum TrackingSubcommands {
 
     private static func checkRedirect(
         from client: RedisConnection, to target: UInt64
-    ) throws(RESPArgumentError) {
+    ) throws(CommandFailure) {
         // Another user's connection must not receive messages that it has not asked for.
         guard let user = client.commandStats.users[target],
             user == client.caller.name || client.caller.permissions.isUnrestricted
         else {
-            throw RESPArgumentError(text: "ERR The client ID you want redirect to does not exist")
+            throw CommandFailure(text: "ERR The client ID you want redirect to does not exist")
         }
     }
 
@@ -80,7 +81,7 @@ enum TrackingSubcommands {
         var prefixes: [[UInt8]] = []
         var flags: Set<String> = []
 
-        init(_ arguments: RESPArguments) throws(RESPArgumentError) {
+        init(_ arguments: RESPArguments) throws(CommandFailure) {
             var index = 3
             while index < arguments.count {
                 let (option, hasValue) = (keyword(arguments[index]), index + 1 < arguments.count)
@@ -105,7 +106,7 @@ enum TrackingSubcommands {
         }
 
         /// Returns the client's state after tracking is turned on. Prefixes accumulate.
-        func applied(to client: RedisConnection) throws(RESPArgumentError) -> TrackingState {
+        func applied(to client: RedisConnection) throws(CommandFailure) -> TrackingState {
             let (old, isBroadcast) = (client.state.tracking, flags.contains("BCAST"))
             let selection: TrackingState.Selection =
                 flags.contains("OPTIN") ? .optIn : flags.contains("OPTOUT") ? .optOut : .all
@@ -140,7 +141,7 @@ enum TrackingSubcommands {
             return tracking
         }
 
-        private func addingPrefixes(to old: [[UInt8]]) throws(RESPArgumentError) -> [[UInt8]] {
+        private func addingPrefixes(to old: [[UInt8]]) throws(CommandFailure) -> [[UInt8]] {
             guard old.count + prefixes.count <= maxPrefixes,
                 prefixes.allSatisfy({ $0.count <= maxPrefixLength })
             else {
@@ -165,8 +166,8 @@ enum TrackingSubcommands {
             }
         }
 
-        private static func error(_ text: String) -> RESPArgumentError {
-            RESPArgumentError(text: "ERR " + text)
+        private static func error(_ text: String) -> CommandFailure {
+            CommandFailure(text: "ERR " + text)
         }
     }
 }
