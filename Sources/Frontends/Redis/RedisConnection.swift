@@ -1343,7 +1343,7 @@ extension RedisConnection {
     private func combine(_ count: Int, of total: Int?, into output: inout IOBuffer, node: Node)
         -> Bool
     {
-        if queue[0].format.isWatch { recordWatchedVersions(count) }
+        if case .watch = queue[0].format { recordWatchedVersions(count) }
         guard let failure = queue.combine(count, of: total, into: &output) else { return true }
         node.context.warn(
             "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])

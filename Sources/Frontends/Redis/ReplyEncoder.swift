@@ -29,19 +29,17 @@ struct ReplyEncoder {
             FetchedValue.with(entry) { append($0, part.format, part.version, to: &output) }
         case .response(.written(let receipt)): append(receipt, part.format, to: &output)
         case .response(.topology): output.appendOK()
-        case .response(.atomic) where part.format.isWatch:
-            output.appendOK()
-        case .response(.atomic(let count, _)) where part.format.isClientKill:
-            if count == .integer(0) {
-                output.appendError("ERR No such client")
-            } else {
-                output.appendOK()
-            }
-        case .response(.atomic(.null, _)) where part.format.isNullableArray:
-            output.appendNullArray(part.version)
         case .response(.atomic(let reply, _)):
             var nullEncoding = AtomicCommand.NullEncoding.bulkString
-            if case .readCommand(let read, _) = part.format { nullEncoding = read.nullEncoding }
+            switch part.format {
+            case .clientKill where reply == .integer(0):
+                return output.appendError("ERR No such client")
+            case .clientKill, .watch: return output.appendOK()
+            case .nullableArray, .exec:
+                if case .null = reply { return output.appendNullArray(part.version) }
+            case .readCommand(let read, _): nullEncoding = read.nullEncoding
+            default: break
+            }
             append(
                 DatabaseKeyPrefix.translated(reply, from: database), nullEncoding: nullEncoding,
                 part.version, to: &output)

@@ -423,16 +423,3 @@ enum ReplyFormat {
     /// PUBSUB CHANNELS for a restricted caller, with the rule of the subcommand.
     indirect case channels(CommandRule)
 }
-
-extension ReplyFormat {
-    var isWatch: Bool { if case .watch = self { true } else { false } }
-
-    var isClientKill: Bool { if case .clientKill = self { true } else { false } }
-
-    var isNullableArray: Bool {
-        switch self {
-        case .nullableArray, .exec: true
-        default: false
-        }
-    }
-}
