@@ -54,27 +54,21 @@ struct HTTPBodyReader {
 
     /// Returns the next part of the body. The caller must call `advance` before the next call.
     mutating func next(in input: inout IOBuffer, limit: Int) throws(HTTPProblem) -> Step {
-        var bytes: UnsafeRawBufferPointer
-        do throws(HTTPError) {
-            let content = try decoder.content(in: &input)
-            bytes = UnsafeRawBufferPointer(rebasing: content.prefix(Self.sliceSize))
-            pending = bytes.count
-            if let compression {
-                guard let step = compression.decode(bytes) else {
-                    let note = compression.coding == .zstd ? " with a window of up to 8 MiB" : ""
-                    throw HTTPError(
-                        400, "the body is not valid \(compression.coding.rawValue) data\(note)")
-                }
-                (pending, bytes) = step
+        let content = try decoder.content(in: &input)
+        var bytes = UnsafeRawBufferPointer(rebasing: content.prefix(Self.sliceSize))
+        pending = bytes.count
+        if let compression {
+            guard let step = compression.decode(bytes) else {
+                let note = compression.coding == .zstd ? " with a window of up to 8 MiB" : ""
+                throw .badRequest(
+                    "the body is not valid \(compression.coding.rawValue) data\(note)")
             }
-            if pending == 0, bytes.isEmpty {
-                guard decoder.isComplete else { return .needsInput }
-                guard let compression, !compression.isComplete else { return .end }
-                throw HTTPError(
-                    400, "the \(compression.coding.rawValue) data of the body is truncated")
-            }
-        } catch {
-            throw HTTPProblem(error)
+            (pending, bytes) = step
+        }
+        if pending == 0, bytes.isEmpty {
+            guard decoder.isComplete else { return .needsInput }
+            guard let compression, !compression.isComplete else { return .end }
+            throw .badRequest("the \(compression.coding.rawValue) data of the body is truncated")
         }
         encodedSize += pending
         decodedSize += bytes.count

@@ -21,8 +21,6 @@ struct HTTPProblem: Error, Equatable {
         self.headers = headers
     }
 
-    init(_ error: HTTPError) { self.init(error.status, Self.code(of: error), error.reason) }
-
     init(_ failure: GrepvineFailure) {
         let status = Self.status(of: failure.code)
         let headers: [HTTPHeader] =
@@ -56,15 +54,6 @@ struct HTTPProblem: Error, Equatable {
     }
 
     private static let retryAfter = HTTPHeader("retry-after", "1")
-
-    private static func code(of error: HTTPError) -> String {
-        switch error.status {
-        case 417: "expectation-failed"
-        case 431: "head-too-large"
-        case 505: "http-version"
-        default: GrepvineFailure.Code.badRequest.rawValue
-        }
-    }
 
     private static func status(of code: GrepvineFailure.Code) -> Int {
         switch code {

@@ -156,7 +156,7 @@ package struct HTTPSession {
                     lastNumber: lastNumber, now: node.now.instant))
             if isDraining { exchange?.isLast = true }
         } catch {
-            refuse(HTTPProblem(error), node, &output)
+            refuse(error, node, &output)
         }
         return exchange
     }

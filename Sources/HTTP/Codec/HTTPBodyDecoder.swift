@@ -1,9 +1,9 @@
 import GrepvineDistCore
-package import GrepvineTransport
+import GrepvineTransport
 
 /// An incremental decoder of the framing of a request body: a length, or chunks (RFC 9112 §7.1).
 /// The content stays in the input buffer. Chunk extensions and trailers are checked and ignored.
-package struct HTTPBodyDecoder {
+struct HTTPBodyDecoder {
     /// The maximum combined size of the chunk extensions and trailers of one body, in bytes.
     static let maxMetadataSize = 16 << 10
     private static let maxSizeDigits = 16
@@ -17,7 +17,7 @@ package struct HTTPBodyDecoder {
     private var metadataSize = 0
     private var lines = HTTPLineReader()
 
-    package init(_ framing: HTTPRequest.Framing) {
+    init(_ framing: HTTPRequest.Framing) {
         switch framing {
         case .length(let length):
             (isChunked, state, remaining) = (false, length > 0 ? .content : .complete, length)
@@ -25,14 +25,14 @@ package struct HTTPBodyDecoder {
         }
     }
 
-    package var isComplete: Bool { state == .complete }
+    var isComplete: Bool { state == .complete }
 
     /// The number of bytes until the end of the body; nil if it is not known.
-    package var remainingLength: Int? { isChunked && !isComplete ? nil : remaining }
+    var remainingLength: Int? { isChunked && !isComplete ? nil : remaining }
 
     /// Consumes framing and returns the content that follows it, without consuming that. The result
     /// is empty if more input is needed or the body is complete.
-    package mutating func content(in input: inout IOBuffer) throws(HTTPError)
+    mutating func content(in input: inout IOBuffer) throws(HTTPProblem)
         -> UnsafeRawBufferPointer
     {
         while state != .content {
@@ -47,24 +47,24 @@ package struct HTTPBodyDecoder {
     }
 
     /// Consumes the first `count` bytes of what `content(in:)` returned.
-    package mutating func consume(_ count: Int, of input: inout IOBuffer) {
+    mutating func consume(_ count: Int, of input: inout IOBuffer) {
         guard count > 0 else { return }
         input.consume(count)
         remaining -= count
         if remaining == 0 { state = isChunked ? .chunkEnd : .complete }
     }
 
-    private mutating func read(_ line: HTTPBytes) throws(HTTPError) {
+    private mutating func read(_ line: HTTPBytes) throws(HTTPProblem) {
         switch state {
         case .chunkEnd:
-            guard line.isEmpty else { throw HTTPError(400, "a chunk is longer than its size") }
+            guard line.isEmpty else { throw .badRequest("a chunk is longer than its size") }
             state = .chunkSize
         case .chunkSize:
             let digits = line.prefix { hexDigit($0) != nil }
             let extensions = line[digits.endIndex...]
             guard digits.count <= Self.maxSizeDigits, let size = Int(digits.text, radix: 16),
                 Self.areExtensions(extensions)
-            else { throw HTTPError(400, "a chunk size or extension is malformed") }
+            else { throw .badRequest("a chunk size or extension is malformed") }
             metadataSize += extensions.count
             (remaining, state) = (size, size > 0 ? .content : .trailers)
         case .trailers where line.isEmpty: state = .complete
@@ -72,7 +72,7 @@ package struct HTTPBodyDecoder {
             metadataSize += line.count + 2
             let name = try HTTPHeader(line: line).name
             guard name != "content-length", name != "transfer-encoding" else {
-                throw HTTPError(400, "\(name) is not allowed as a trailer")
+                throw .badRequest("\(name) is not allowed as a trailer")
             }
         case .content, .complete: preconditionFailure("no line is expected in state \(state)")
         }
@@ -107,6 +107,7 @@ package struct HTTPBodyDecoder {
         return true
     }
 
-    private static let tooLarge = HTTPError(
-        431, "chunk extensions and trailers exceed the limit of \(maxMetadataSize) bytes")
+    private static let tooLarge = HTTPProblem(
+        431, "head-too-large",
+        "chunk extensions and trailers exceed the limit of \(maxMetadataSize) bytes")
 }

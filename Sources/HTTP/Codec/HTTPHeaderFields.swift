@@ -9,14 +9,14 @@ struct HTTPRequestLine {
     /// True for HTTP/1.1, false for HTTP/1.0.
     let isHTTP11: Bool
 
-    init(_ line: HTTPBytes) throws(HTTPError) {
+    init(_ line: HTTPBytes) throws(HTTPProblem) {
         let parts = line.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
         guard parts.count == 3, parts[0].isToken, parts[0].count <= 32,
             parts[2].starts(with: "HTTP/".utf8)
-        else { throw HTTPError(400, "the request line is malformed") }
+        else { throw .badRequest("the request line is malformed") }
         isHTTP11 = parts[2].elementsEqual("HTTP/1.1".utf8)
         guard isHTTP11 || parts[2].elementsEqual("HTTP/1.0".utf8) else {
-            throw HTTPError(505, "only HTTP/1.1 and HTTP/1.0 are supported")
+            throw HTTPProblem(505, "http-version", "only HTTP/1.1 and HTTP/1.0 are supported")
         }
         method = parts[0].text
         let target = try Self.originForm(parts[1], method: method)
@@ -28,10 +28,10 @@ struct HTTPRequestLine {
 
     /// Returns the request target without the scheme and host that a client may send when it uses
     /// a proxy.
-    private static func originForm(_ target: HTTPBytes, method: String) throws(HTTPError)
+    private static func originForm(_ target: HTTPBytes, method: String) throws(HTTPProblem)
         -> HTTPBytes
     {
-        let malformed = HTTPError(400, "the request target is malformed")
+        let malformed = HTTPProblem.badRequest("the request target is malformed")
         guard target.allSatisfy({ (0x21..<0x7f).contains($0) && $0 != UInt8(ascii: "#") }) else {
             throw malformed
         }
@@ -49,9 +49,9 @@ struct HTTPRequestLine {
 extension HTTPHeader {
     /// Parses a header or trailer line. Obsolete line folding is rejected, because a token cannot
     /// start with a space.
-    init(line: HTTPBytes) throws(HTTPError) {
+    init(line: HTTPBytes) throws(HTTPProblem) {
         guard let colon = line.firstIndex(of: UInt8(ascii: ":")), line[..<colon].isToken else {
-            throw HTTPError(400, "a header is malformed")
+            throw .badRequest("a header is malformed")
         }
         self.init(line[..<colon].text.lowercased(), trimmed(line[(colon + 1)...]))
     }
@@ -59,14 +59,14 @@ extension HTTPHeader {
 
 extension HTTPRequest {
     /// Validates the headers that determine where the request ends (RFC 9112 §6).
-    init(_ line: HTTPRequestLine, _ headers: [HTTPHeader]) throws(HTTPError) {
+    init(_ line: HTTPRequestLine, _ headers: [HTTPHeader]) throws(HTTPProblem) {
         let hosts = headers.count { $0.name == "host" }
         guard hosts == 1 || (hosts == 0 && !line.isHTTP11) else {
-            throw HTTPError(400, "exactly one Host header is required")
+            throw .badRequest("exactly one Host header is required")
         }
         let expectations = headers.list("expect")
         guard expectations.isEmpty || expectations == ["100-continue"] else {
-            throw HTTPError(417, "only Expect: 100-continue is supported")
+            throw HTTPProblem(417, "expectation-failed", "only Expect: 100-continue is supported")
         }
         let options = headers.list("connection")
         self.init(
@@ -78,25 +78,25 @@ extension HTTPRequest {
             expectsContinue: line.isHTTP11 && !expectations.isEmpty)
     }
 
-    private static func framing(_ headers: [HTTPHeader], isHTTP11: Bool) throws(HTTPError)
+    private static func framing(_ headers: [HTTPHeader], isHTTP11: Bool) throws(HTTPProblem)
         -> Framing
     {
         let lengths = headers.filter { $0.name == "content-length" }.map(\.value)
         let codings = headers.list("transfer-encoding")
         guard codings.isEmpty else {
             guard lengths.isEmpty, isHTTP11 else {
-                throw HTTPError(
-                    400, "Transfer-Encoding cannot be used with Content-Length or HTTP/1.0")
+                throw .badRequest(
+                    "Transfer-Encoding cannot be used with Content-Length or HTTP/1.0")
             }
             guard codings == ["chunked"] else {
-                throw HTTPError(400, "the only supported Transfer-Encoding is chunked")
+                throw .badRequest("the only supported Transfer-Encoding is chunked")
             }
             return .chunked
         }
         guard let length = lengths.first else { return .length(0) }
         guard lengths.count == 1, (1...18).contains(length.utf8.count),
             length.utf8.allSatisfy({ (0x30...0x39).contains($0) }), let count = Int(length)
-        else { throw HTTPError(400, "the Content-Length is malformed") }
+        else { throw .badRequest("the Content-Length is malformed") }
         return .length(count)
     }
 }

@@ -149,7 +149,7 @@ struct ParsedHTTP: Equatable {
     }
 
     var requests: [Request] = []
-    var error: HTTPError?
+    var error: HTTPProblem?
 
     init(_ parts: [[UInt8]]) {
         var input = IOBuffer()
