@@ -179,12 +179,12 @@ package struct HTTPSession {
         _ problem: HTTPProblem, _ node: Node, _ output: inout IOBuffer
     ) {
         let id = beginRequest(offeredID: nil, node)
-        problem.document(requestID: id).withUnsafeBytes {
-            output.appendHTTPResponse(
-                status: problem.status,
-                headers: problem.responseHeaders + HTTPHeader.common(requestID: id), body: $0,
-                keepsAlive: false)
-        }
+        let body = problem.document(requestID: id)
+        output.appendHTTPHead(
+            status: problem.status,
+            headers: problem.responseHeaders + HTTPHeader.common(requestID: id),
+            bodyLength: body.count, keepsAlive: false)
+        output.append(body)
         var record = HTTPRequestRecord(id: id, status: problem.status, address: origin.address)
         record.code = problem.code
         node.context.record(record)

@@ -2,28 +2,6 @@ package import GrepvineTransport
 
 /// Serialises HTTP responses directly into an output buffer.
 extension IOBuffer {
-    /// Appends a complete response. With `isHead` (for a HEAD request), Content-Length is the size
-    /// of `body` but the body is omitted.
-    package mutating func appendHTTPResponse(
-        status: Int, headers: [HTTPHeader] = [], body: UnsafeRawBufferPointer, keepsAlive: Bool,
-        isHead: Bool = false
-    ) {
-        appendHTTPHead(
-            status: status, headers: headers, bodyLength: body.count, keepsAlive: keepsAlive)
-        if !isHead { append(body) }
-    }
-
-    package mutating func appendHTTPResponse(
-        status: Int, contentType: String, text: String, keepsAlive: Bool, isHead: Bool = false
-    ) {
-        var text = text
-        text.withUTF8 {
-            appendHTTPResponse(
-                status: status, headers: [HTTPHeader("content-type", contentType)],
-                body: UnsafeRawBufferPointer($0), keepsAlive: keepsAlive, isHead: isHead)
-        }
-    }
-
     /// Appends the status line and headers. If `bodyLength` is nil, the body either uses chunked
     /// encoding (`isChunked`, for HTTP/1.1 clients only) or ends when the connection closes.
     /// Statuses 204 and 304 never have a body and get no length header.

@@ -15,7 +15,7 @@ enum EntityTags {
         var rest = Array(text.utf8)[...]
         var versions: [GrepvineVersion] = []
         while true {
-            rest = rest.drop { isBlank($0) || $0 == comma }
+            rest = rest.drop { $0.isHTTPWhitespace || $0 == comma }
             if rest.isEmpty { return .versions(versions) }
             let isWeak = rest.starts(with: "W/".utf8)
             if isWeak { rest = rest.dropFirst(2) }
@@ -26,12 +26,8 @@ enum EntityTags {
             {
                 versions.append(version)
             }
-            rest = rest[(end + 1)...].drop(while: isBlank)
+            rest = rest[(end + 1)...].drop(while: \.isHTTPWhitespace)
             guard rest.first ?? comma == comma else { return nil }
         }
-    }
-
-    private static func isBlank(_ byte: UInt8) -> Bool {
-        byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t")
     }
 }

@@ -54,9 +54,11 @@ extension GrepvineServer {
         switch session.frontend {
         case .resp: session.connection.output.appendError("ERR \(message)")
         case .http:
-            session.connection.output.appendHTTPResponse(
-                status: 400, contentType: "text/plain", text: "\(message); use https://\n",
-                keepsAlive: false)
+            let body = Array("\(message); use https://\n".utf8)
+            session.connection.output.appendHTTPHead(
+                status: 400, headers: [HTTPHeader("content-type", "text/plain")],
+                bodyLength: body.count, keepsAlive: false)
+            session.connection.output.append(body)
         case .rpc:
             let failure = GrepvineFailure(.unauthenticated, "\(message); use --tls-dir or --tls-ca")
             session.connection.output.appendFrame(

@@ -188,20 +188,17 @@ struct ParsedHTTP: Equatable {
         return String(decoding: buffer.bytes, as: UTF8.self)
     }
 
-    @Test("a response has its status, headers, length and body; HEAD leaves the body out")
+    @Test("a head has its status, headers and length, and announces a close")
     func fixedLength() {
         let head = "HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 3\r\n"
-        #expect(
-            written {
-                $0.appendHTTPResponse(
-                    status: 200, contentType: "text/plain", text: "ok\n", keepsAlive: true)
-            } == head + "\r\nok\n")
-        #expect(
-            written {
-                $0.appendHTTPResponse(
-                    status: 200, contentType: "text/plain", text: "ok\n", keepsAlive: false,
-                    isHead: true)
-            } == head + "connection: close\r\n\r\n")
+        let headers = [HTTPHeader("content-type", "text/plain")]
+        for (keepsAlive, end) in [(true, "\r\n"), (false, "connection: close\r\n\r\n")] {
+            let text = written {
+                $0.appendHTTPHead(
+                    status: 200, headers: headers, bodyLength: 3, keepsAlive: keepsAlive)
+            }
+            #expect(text == head + end)
+        }
     }
 
     @Test("a body of unknown length is chunked, and a 204 has neither length nor chunks")
