@@ -36,19 +36,8 @@ public final class GrepvineServer: @unchecked Sendable {
     /// The bound HTTP port, or 0 if that endpoint is disabled.
     public let httpPort: UInt16
 
-    /// A message from another thread to the event loop.
-    enum Command: Sendable {
-        case stop
-        /// A shutdown as the configuration says.
-        case shutDown
-        case kill
-        /// `NodeEffect.rejoin` of the given boot, deferred until its other effects are performed.
-        case rejoin([GrepvineAddress], UInt64)
-        case resolved(NodeID, GrepvineAddress, SocketAddress?)
-        case resolvedGossipHost(GrepvineAddress, SocketAddress?)
-        case resolvedSeed(GrepvineAddress, [GrepvineAddress])
-        case seedsChecked([SeedDiagnosis])
-    }
+    /// Work that another thread posts for the event loop.
+    typealias Command = @Sendable (GrepvineServer) -> Void
 
     var node: Node
     var poller: Poller
@@ -58,7 +47,7 @@ public final class GrepvineServer: @unchecked Sendable {
     let wakeup: Wakeup
     let commands: Mailbox<Command>
     /// Work that the application has posted for the node's thread.
-    let hostRequests: Mailbox<@Sendable (GrepvineServer) -> Void>
+    let hostRequests: Mailbox<Command>
     private let searchReports: Mailbox<SearchResultBatch>
     private let searchThread: SearchThread
     private let matchThread: MatchThread
@@ -284,10 +273,12 @@ public final class GrepvineServer: @unchecked Sendable {
 
     /// Makes the node stop, and returns immediately. Requests in flight get 2 seconds to finish.
     /// The node remains a member of its cluster, whatever the configuration's `shutdown` says.
-    public func stop() { _ = commands.post(.stop) }
+    public func stop() { _ = commands.post { $0.beginShutdown() } }
 
     /// Makes the node stop as if its process had been killed.
-    package func kill() { _ = commands.post(.kill) }
+    package func kill() {
+        _ = commands.post { ($0.isKilled, $0.stopDeadline) = (true, $0.now.instant) }
+    }
 
     /// Runs the event loop on a new thread.
     package func start() -> WorkerThread {
@@ -353,20 +344,7 @@ public final class GrepvineServer: @unchecked Sendable {
 
     private func drainMailboxes() {
         wakeup.clear()
-        for command in commands.takeAll() {
-            switch command {
-            case .stop: beginShutdown()
-            case .shutDown: shutDownAsConfigured()
-            case .rejoin(let addresses, let boot):
-                if boot == node.context.bootEpoch { rejoin(through: addresses) }
-            case .kill: (isKilled, stopDeadline) = (true, now.instant)
-            case .resolved(let peer, let address, let found): handleResolved(peer, address, found)
-            case .resolvedGossipHost(let host, let found): handleResolved(gossipHost: host, found)
-            case .resolvedSeed(let name, let found):
-                node.handle(.resolved(name, found), at: now)
-            case .seedsChecked(let findings): node.handle(.seedsDiagnosed(findings), at: now)
-            }
-        }
+        for command in commands.takeAll() { command(self) }
         for report in searchReports.takeAll() { node.handle(.searched(report), at: now) }
         for reports in matchThread.takeReports() { node.handle(.matched(reports), at: now) }
         for report in indexThread.takeReports() { node.handle(.indexed(report), at: now) }
@@ -757,7 +735,12 @@ extension GrepvineServer {
             markDirty(session)
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
-        case .rejoin(let addresses): _ = commands.post(.rejoin(addresses, node.context.bootEpoch))
+        case .rejoin(let addresses):
+            // The other effects of this boot are performed first.
+            let boot = node.context.bootEpoch
+            _ = commands.post {
+                if $0.node.context.bootEpoch == boot { $0.rejoin(through: addresses) }
+            }
         case .restart(let state):
             stopTracing()
             node = node.restarting(as: state)
@@ -835,22 +818,26 @@ extension GrepvineServer {
         }
     }
 
-    /// Resolves a seed's host name on a separate thread, because a DNS lookup can take seconds.
+    /// Runs work that can block for seconds, such as a DNS lookup, on a separate thread, and then
+    /// the command that it returns on the event loop. Returns false if no thread can be started.
+    func detach(_ name: String, _ work: @escaping @Sendable () -> Command) -> Bool {
+        WorkerThread.detach(name) { [commands] in _ = commands.post(work()) }
+    }
+
     private func resolveSeed(_ name: GrepvineAddress) {
-        let commands = commands
         // If no thread can be created, the next periodic lookup tries again.
-        _ = WorkerThread.detach("resolve") {
-            let found = (try? Resolver.resolve(name)) ?? []
-            _ = commands.post(.resolvedSeed(name, found.map(\.address)))
+        _ = detach("resolve") {
+            let found = ((try? Resolver.resolve(name)) ?? []).map(\.address)
+            return { $0.node.handle(.resolved(name, found), at: $0.now) }
         }
     }
 
     private func checkSeeds(_ seeds: [GrepvineAddress]) {
-        let commands = commands
         let check = SeedConnectivityCheck(
             cluster: configuration.node.cluster, node: node.id, certificates: certificates)
-        _ = WorkerThread.detach("seed-check") {
-            _ = commands.post(.seedsChecked(check.findings(seeds)))
+        _ = detach("seed-check") {
+            let findings = check.findings(seeds)
+            return { $0.node.handle(.seedsDiagnosed(findings), at: $0.now) }
         }
     }
 

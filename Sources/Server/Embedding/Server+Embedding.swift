@@ -91,7 +91,7 @@ extension GrepvineServer {
     package var hasLeftCluster: Bool { lifecycle.hasLeft }
 
     /// Queues `work`, which runs exactly once on the node's thread, at the latest during shutdown.
-    func post(_ work: @escaping @Sendable (GrepvineServer) -> Void) throws(GrepvineFailure) {
+    func post(_ work: @escaping Command) throws(GrepvineFailure) {
         guard !hostRequests.post(work) else { return }
         if hostRequests.hasClosed { throw .nodeStopped }
         throw GrepvineFailure(
@@ -194,7 +194,7 @@ extension GrepvineServer {
     }
 
     /// Shuts the node down as its configuration says, and returns immediately.
-    package func shutDown() { _ = commands.post(.shutDown) }
+    package func shutDown() { _ = commands.post { $0.shutDownAsConfigured() } }
 
     func shutDownAsConfigured() {
         // Kubernetes kills a container after 30 seconds.

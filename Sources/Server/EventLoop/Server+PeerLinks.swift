@@ -143,34 +143,30 @@ extension GrepvineServer {
             if let address = links[id]?.nextTarget() {
                 connect(id, to: address)
             } else {
-                resolve(id, link.address)
+                links[id]?.isResolving = true
+                lookUp(link.address) { [address = link.address] in
+                    $0.handleResolved(id, address, $1)
+                }
             }
         }
         nextLinkDeadline =
             links.values.filter { !$0.isResolving }.map(\.deadline).min() ?? .distantFuture
     }
 
-    private func resolve(_ id: NodeID, _ address: GrepvineAddress) {
-        links[id]?.isResolving = true
-        if !lookUp(address, then: { .resolved(id, address, $0) }) {
-            handleResolved(id, address, nil)
-        }
-    }
-
-    /// Resolves a host name on a separate thread, because a DNS lookup can take seconds. Returns
-    /// false if no thread can be started.
+    /// Resolves a host name on a separate thread, and passes the address to `finish` on the event
+    /// loop. The lookup fails at once if no thread can be started.
     private func lookUp(
-        _ host: GrepvineAddress, then command: @escaping @Sendable (SocketAddress?) -> Command
-    )
-        -> Bool
-    {
-        let commands = commands
-        return WorkerThread.detach("resolve") {
-            _ = commands.post(command(try? Resolver.resolve(host).first))
+        _ host: GrepvineAddress,
+        then finish: @escaping @Sendable (GrepvineServer, SocketAddress?) -> Void
+    ) {
+        let isStarted = detach("resolve") {
+            let found = try? Resolver.resolve(host).first
+            return { finish($0, found) }
         }
+        if !isStarted { finish(self, nil) }
     }
 
-    func handleResolved(_ id: NodeID, _ address: GrepvineAddress, _ found: SocketAddress?) {
+    private func handleResolved(_ id: NodeID, _ address: GrepvineAddress, _ found: SocketAddress?) {
         guard links[id]?.address == address else { return }
         links[id]?.isResolving = false
         if let found { connect(id, to: found) } else { handleLinkFailure(id) }
@@ -270,12 +266,10 @@ extension GrepvineServer {
         }
         let (target, needsLookup) = gossipHosts.route(bytes, to: address, now: now.instant)
         if let target { send(datagram: bytes, to: target, address) }
-        if needsLookup, !lookUp(address, then: { .resolvedGossipHost(address, $0) }) {
-            handleResolved(gossipHost: address, nil)
-        }
+        if needsLookup { lookUp(address) { $0.handleResolved(gossipHost: address, $1) } }
     }
 
-    func handleResolved(gossipHost host: GrepvineAddress, _ found: SocketAddress?) {
+    private func handleResolved(gossipHost host: GrepvineAddress, _ found: SocketAddress?) {
         let waiting = gossipHosts.finishLookup(of: host, found: found, now: now.instant)
         if let waiting, let found { send(datagram: waiting, to: found, host) }
     }
