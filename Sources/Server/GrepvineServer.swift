@@ -252,12 +252,8 @@ public final class GrepvineServer: @unchecked Sendable {
     private func registerSockets() throws(SocketError) {
         try poller.add(wakeup.descriptor, token: PollToken.wakeup, interest: .read)
         try poller.add(datagrams.descriptor, token: PollToken.gossip, interest: .read)
-        try poller.add(listeners.rpc.descriptor, token: PollToken.rpc, interest: .read)
-        if let resp = listeners.resp {
-            try poller.add(resp.descriptor, token: PollToken.resp, interest: .read)
-        }
-        if let http = listeners.http {
-            try poller.add(http.descriptor, token: PollToken.http, interest: .read)
+        for case (let listener?, let token) in listeners.all {
+            try poller.add(listener.descriptor, token: token, interest: .read)
         }
     }
 
@@ -334,9 +330,9 @@ public final class GrepvineServer: @unchecked Sendable {
         switch readiness.token {
         case PollToken.wakeup: drainMailboxes()
         case PollToken.gossip: receiveDatagrams()
-        case PollToken.rpc: accept(listeners.rpc) { self.rpcSession($0) }
-        case PollToken.resp: accept(listeners.resp!) { self.respSession($0) }
-        case PollToken.http: accept(listeners.http!) { self.httpSession($0) }
+        case PollToken.rpc: accept(listeners.rpc)
+        case PollToken.resp: accept(listeners.resp!)
+        case PollToken.http: accept(listeners.http!)
         default:
             if let session = sessions[readiness.token] { handleReadiness(session, readiness) }
         }
@@ -678,7 +674,7 @@ extension GrepvineServer {
         case .reply(let response, let id): reply(response, id)
         case .keys(let page, let id):
             guard let session = sessions[id.session] else { return }
-            session.deliver(page, id.number, node: node)
+            session.resp?.deliver(page, id.number, node: node, output: &session.connection.output)
             markDirty(session)
         case .message(let message, let client):
             guard let session = sessions[client] else { return }
@@ -694,7 +690,7 @@ extension GrepvineServer {
             finishPush(to: session)
         case .monitorLine(let line, let client):
             guard let session = sessions[client] else { return }
-            session.deliver(line: line)
+            session.resp?.deliver(line: line, output: &session.connection.output)
             markDirty(session)
         case .listKeys(let selection, let id):
             guard let session = sessions[id.session] else { return }
@@ -791,9 +787,10 @@ extension GrepvineServer {
         guard let session = sessions[id.session] else { return }
         let subscriptions = node.pubSub.subscriptions
         let lines = matchingClients(filter).compactMap {
-            $0.summary(subscriptions, now: now.instant)
+            $0.resp?.clientListLine(subscriptions, now: now.instant)
         }
-        session.deliver(lines.joined(), id.number, node: node)
+        session.resp?.deliver(
+            lines.joined(), id.number, node: node, output: &session.connection.output)
         markDirty(session)
     }
 

@@ -44,7 +44,8 @@ struct DiskWriterTests {
         try #require(disk.wal.begin(1000, segment))
         let (near, far) = try MemoryPipe.pair()
         defer { far.close() }
-        let session = server.rpcSession(Connection(near, inputLimit: 1 << 16, outputLimit: .max))
+        let connection = Connection(near, inputLimit: 1 << 16, outputLimit: .max)
+        let session = server.makeSession(connection, acceptedBy: server.listeners.rpc)
         session.connection.output.append([1, 2] as [UInt8])
         let expected: UInt64 = policy == .always ? 0 : .max
         #expect(disk.durableOutputEnd(of: session) == expected)

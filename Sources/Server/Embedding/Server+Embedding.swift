@@ -341,7 +341,7 @@ extension GrepvineServer {
         var rpc = RPCSession(id: nextSessionID(), address: "in-process")
         rpc.origin.certificate = certificates?.identity(named: certificateName)
         rpc.answered.frontend = .inProcess
-        let session = ServerSession(connection, rpc: rpc)
+        let session = ServerSession(connection, id: rpc.id, rpc: rpc)
         session.inProcessID = id
         register(session)
         inProcessSessions[id] = sessions[session.id]

@@ -20,7 +20,13 @@ struct Listeners {
         )
     }
 
-    func close() { for listener in [rpc, resp, http] { listener?.close() } }
+    /// Each listener, with its token in the poller.
+    var all: [(Listener?, UInt64)] {
+        typealias Token = GrepvineServer.PollToken
+        return [(rpc, Token.rpc), (resp, Token.resp), (http, Token.http)]
+    }
+
+    func close() { for (listener, _) in all { listener?.close() } }
 
     private static func listener(
         _ host: String, _ port: UInt16?

@@ -181,7 +181,7 @@ extension GrepvineServer {
             connection.setAckTimeout(to: PeerLink.tcpUserTimeout)
             certificates?.secure(connection, toNodeAt: links[id]?.address.host ?? "")
             let session = ServerSession(
-                connection, link: OutboundPeerSession(peer: id), id: nextSessionID())
+                connection, id: nextSessionID(), link: OutboundPeerSession(peer: id))
             session.interest =
                 connection.isConnecting ? [.write, .edgeTriggered] : [.read, .edgeTriggered]
             links[id]?.session = session.id

@@ -10,7 +10,7 @@ import GrepvineTransport
 
 /// Connection handling: accepts, reads, writes, and disconnects slow clients.
 extension GrepvineServer {
-    func accept(_ listener: Listener, _ make: (Connection) -> ServerSession) {
+    func accept(_ listener: Listener) {
         for _ in 0..<256 {
             guard let accepted = acceptNext(of: listener) else { return }
             let isRedis = listener === listeners.resp
@@ -20,7 +20,7 @@ extension GrepvineServer {
                 accepted,
                 inputLimit: isRedis ? maxInput + 1 << 16 : FrameHeader.maxFrameSize * 2,
                 outputLimit: .max)
-            let session = make(connection)
+            let session = makeSession(connection, acceptedBy: listener)
             offerTLS(to: session)
             if clientCount >= clientLimit { admitOverLimit(session) }
             register(session)
@@ -45,12 +45,8 @@ extension GrepvineServer {
     }
 
     func watchListeners(_ interest: PollInterest) {
-        let watched = [
-            (listeners.rpc.descriptor, PollToken.rpc), (listeners.resp?.descriptor, PollToken.resp),
-            (listeners.http?.descriptor, PollToken.http),
-        ]
-        for case (let descriptor?, let token) in watched {
-            try? poller.modify(descriptor, token: token, interest: interest)
+        for case (let listener?, let token) in listeners.all {
+            try? poller.modify(listener.descriptor, token: token, interest: interest)
         }
     }
 
@@ -70,23 +66,23 @@ extension GrepvineServer {
         return lastSessionID
     }
 
-    func rpcSession(_ connection: Connection) -> ServerSession {
-        let session = RPCSession(id: nextSessionID(), address: connection.peer.description)
-        return ServerSession(connection, rpc: session)
-    }
-
-    func respSession(_ connection: Connection) -> ServerSession {
-        let session = RedisConnection(
-            id: nextSessionID(), address: connection.peer.description,
-            limits: configuration.node.limits, commandStats: commandLog, now: now)
-        session.localAddress = (try? Socket.localAddress(of: connection.descriptor))?.address
-        return ServerSession(connection, resp: session)
-    }
-
-    func httpSession(_ connection: Connection) -> ServerSession {
-        var session = HTTPSession(id: nextSessionID())
-        session.origin = ConnectionOrigin(address: connection.peer.description)
-        return ServerSession(connection, http: session, now: now.instant)
+    func makeSession(_ connection: Connection, acceptedBy listener: Listener)
+        -> ServerSession
+    {
+        let (id, address) = (nextSessionID(), connection.peer.description)
+        if listener === listeners.rpc {
+            return ServerSession(connection, id: id, rpc: RPCSession(id: id, address: address))
+        }
+        if listener === listeners.http {
+            var http = HTTPSession(id: id)
+            http.origin = ConnectionOrigin(address: address)
+            return ServerSession(connection, id: id, http: http, acceptTime: now.instant)
+        }
+        let resp = RedisConnection(
+            id: id, address: address, limits: configuration.node.limits, commandStats: commandLog,
+            now: now)
+        resp.localAddress = (try? Socket.localAddress(of: connection.descriptor))?.address
+        return ServerSession(connection, id: id, resp: resp)
     }
 
     func handleReadiness(_ session: ServerSession, _ readiness: PollEvent) {

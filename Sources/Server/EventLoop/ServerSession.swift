@@ -10,7 +10,7 @@ import GrepvineTransport
 /// One connection of the event loop: its socket, its protocol handler and its scheduling state.
 final class ServerSession {
     /// The protocol handler. Exactly one of these four properties is non-nil.
-    private var resp: RedisConnection?
+    private(set) var resp: RedisConnection?
     private var rpc: RPCSession?
     private var http: HTTPSession?
     private(set) var link: OutboundPeerSession?
@@ -67,23 +67,12 @@ final class ServerSession {
     /// When an HTTP connection was accepted.
     private var acceptTime: Instant?
 
-    init(_ connection: Connection, resp: RedisConnection) {
-        (id, self.connection, self.resp) = (resp.id, connection, resp)
-        budget = ConnectionBudget(session: id)
-    }
-
-    init(_ connection: Connection, rpc: RPCSession) {
-        (id, self.connection, self.rpc) = (rpc.id, connection, rpc)
-        budget = ConnectionBudget(session: id)
-    }
-
-    init(_ connection: Connection, http: HTTPSession, now: Instant) {
-        (id, self.connection, self.http, acceptTime) = (http.id, connection, http, now)
-        budget = ConnectionBudget(session: id)
-    }
-
-    init(_ connection: Connection, link: OutboundPeerSession, id: UInt64) {
-        (self.id, self.connection, self.link) = (id, connection, link)
+    init(
+        _ connection: Connection, id: UInt64, resp: RedisConnection? = nil, rpc: RPCSession? = nil,
+        http: HTTPSession? = nil, link: OutboundPeerSession? = nil, acceptTime: Instant? = nil
+    ) {
+        (self.id, self.connection, self.acceptTime) = (id, connection, acceptTime)
+        (self.resp, self.rpc, self.http, self.link) = (resp, rpc, http, link)
         budget = ConnectionBudget(session: id)
     }
 
@@ -203,10 +192,6 @@ final class ServerSession {
         }
     }
 
-    func deliver(_ keys: KeyspaceQueryResult, _ number: UInt64, node: Node) {
-        resp?.deliver(keys, number, node: node, output: &connection.output)
-    }
-
     func deliver(_ message: PublishedMessage, _ payloads: SharedPayloads) {
         resp?.deliver(message, payloads, output: &connection.output)
         isClosing = isClosing || resp?.isClosing == true
@@ -217,17 +202,11 @@ final class ServerSession {
         isClosing = isClosing || resp?.isClosing == true
     }
 
-    func deliver(line: [UInt8]) { resp?.deliver(line: line, output: &connection.output) }
-
     func find(_ selection: KeySelection, for number: UInt64, node: Node) {
         resp?.scanKeys(selection, for: number, node: node)
         let cause = "a script that lists keys needs a Redis connection"
         let failure = GrepvineFailure(.badRequest, cause: cause, outcome: .notApplied)
         rpc?.deliver(.failure(failure), number, node: node, output: &connection.output)
-    }
-
-    func deliver(_ text: String, _ number: UInt64, node: Node) {
-        resp?.deliver(text, number, node: node, output: &connection.output)
     }
 
     /// Ends a Redis client's session for CLIENT KILL.
@@ -277,11 +256,6 @@ final class ServerSession {
     var awaitsClient: Bool {
         !isPaused && !budget.isWaiting
             && (http?.awaitsClient ?? (!connection.input.isEmpty && !isWaiting))
-    }
-
-    /// Returns this connection's CLIENT LIST line, or nil if it is not a Redis connection.
-    func summary(_ subscriptions: Subscriptions, now: Instant) -> String? {
-        resp?.clientListLine(subscriptions, now: now)
     }
 
     /// Whether the protocol handler can accept more input now.
