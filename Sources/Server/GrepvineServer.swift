@@ -357,7 +357,8 @@ public final class GrepvineServer: @unchecked Sendable {
     }
 
     func logEvent(
-        _ level: LogEvent.Level, _ name: String, _ fields: KeyValuePairs<String, LogValue> = [:]
+        _ level: GrepvineLogEvent.Level, _ name: String,
+        _ fields: KeyValuePairs<String, LogValue> = [:]
     ) {
         log.write(LogEvent(level, name, fields), at: now.wall)
     }

@@ -21,7 +21,7 @@ package struct LogWriter: Sendable {
 
     private let descriptor: Int32
     private let format: Format
-    private let minimum: LogEvent.Level
+    private let minimum: GrepvineLogEvent.Level
     private let node: String
     private var dropped: Int64 = 0
     /// If set, receives the events instead of the descriptor.
@@ -30,7 +30,7 @@ package struct LogWriter: Sendable {
     /// Creates a writer for `descriptor`. A nil `format` selects text on a terminal and JSON
     /// otherwise.
     package init(
-        node: String, format: Format? = nil, minimum: LogEvent.Level = .info,
+        node: String, format: Format? = nil, minimum: GrepvineLogEvent.Level = .info,
         descriptor: Int32 = STDERR_FILENO
     ) {
         self.descriptor = descriptor
@@ -47,13 +47,18 @@ package struct LogWriter: Sendable {
 
     /// Returns whether events of this level are logged. Check this before building an expensive
     /// event.
-    package func isEnabled(_ level: LogEvent.Level) -> Bool {
-        logger?.isEnabled(GrepvineLogEvent.Level(level)) ?? (level >= minimum)
+    package func isEnabled(_ level: GrepvineLogEvent.Level) -> Bool {
+        logger?.isEnabled(level) ?? (level >= minimum)
     }
 
     package mutating func write(_ event: LogEvent, at time: GrepvineTime) {
         guard isEnabled(event.level) else { return }
-        if let logger { return logger.log(GrepvineLogEvent(event, node: node, at: time)) }
+        if let logger {
+            return logger.log(
+                GrepvineLogEvent(
+                    time: time, level: event.level, source: node, name: event.name,
+                    fields: event.fields.map { ($0.name, $0.value.plain) }))
+        }
         guard isWritable else {
             dropped += 1
             return

@@ -12,6 +12,15 @@ public struct GrepvineLogEvent: Sendable, CustomStringConvertible {
         case warning
         /// Faults that need an operator.
         case error
+
+        package var name: String {
+            switch self {
+            case .debug: "debug"
+            case .info: "info"
+            case .warning: "warning"
+            case .error: "error"
+            }
+        }
     }
 
     /// The wall-clock time of the event.

@@ -192,7 +192,8 @@ package final class NodeContext {
     }
 
     package func log(
-        _ level: LogEvent.Level, _ name: String, _ fields: KeyValuePairs<String, LogValue> = [:]
+        _ level: GrepvineLogEvent.Level, _ name: String,
+        _ fields: KeyValuePairs<String, LogValue> = [:]
     ) {
         perform(.log(LogEvent(level, name, fields).traced(by: currentSpan)))
     }

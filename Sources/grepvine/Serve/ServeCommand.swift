@@ -108,7 +108,7 @@ extension GrepvineServerConfiguration {
 
 extension LogWriter {
     /// Creates a log writer from the log settings. A non-nil `minLevel` overrides `--log-level`.
-    init(_ values: ResolvedSettings, name: String, minLevel: LogEvent.Level? = nil) {
+    init(_ values: ResolvedSettings, name: String, minLevel: GrepvineLogEvent.Level? = nil) {
         self.init(
             node: name, format: Format(rawValue: values[.logFormat].rawValue),
             minimum: minLevel ?? values[.logLevel])

@@ -62,9 +62,9 @@ extension GrepvineShutdown: SettingValue {
     }
 }
 
-extension LogEvent.Level: SettingValue {
+extension GrepvineLogEvent.Level: SettingValue {
     package static func parse(_ input: SettingInput) -> Self? {
-        input.text.flatMap(Self.init(name:))
+        allCases.first { $0.name == input.text }
     }
 }
 

@@ -261,8 +261,9 @@ extension Setting {
     static let logFormat = Flag<LogFormatChoice>(
         key: "log.format", .choice(of: LogFormatChoice.self), default: .text("auto"), .logs,
         for: nodes, "Format of log messages; auto is text on a terminal and JSON otherwise.")
-    static let logLevel = Flag<LogEvent.Level>(
-        key: "log.level", .choice(LogEvent.Level.allCases.map(\.name)), default: .text("info"),
+    static let logLevel = Flag<GrepvineLogEvent.Level>(
+        key: "log.level", .choice(GrepvineLogEvent.Level.allCases.map(\.name)),
+        default: .text("info"),
         .logs, for: nodes, "Lowest level of messages to log.")
 
 }

@@ -1,31 +1,8 @@
+package import GrepvineDistCore
+
 /// A structured log event. The node creates it; the runtime adds the time and writes it. User keys
 /// and values may appear only at debug level.
 package struct LogEvent: Hashable, Sendable {
-    package enum Level: UInt8, Comparable, CaseIterable, Sendable {
-        case debug = 0
-        case info = 1
-        case warning = 2
-        case error = 3
-
-        package init?(name: some StringProtocol) {
-            guard let level = Self.allCases.first(where: { $0.name == name }) else { return nil }
-            self = level
-        }
-
-        package var name: String {
-            switch self {
-            case .debug: "debug"
-            case .info: "info"
-            case .warning: "warning"
-            case .error: "error"
-            }
-        }
-
-        package static func < (left: Level, right: Level) -> Bool {
-            left.rawValue < right.rawValue
-        }
-    }
-
     package struct Field: Hashable, Sendable {
         package var name: String
         package var value: LogValue
@@ -36,14 +13,15 @@ package struct LogEvent: Hashable, Sendable {
         }
     }
 
-    package var level: Level
+    package var level: GrepvineLogEvent.Level
     /// A stable event name such as `member-joined`. Variable data belongs in `fields`.
     package var name: String
     /// The event's fields, in output order.
     package var fields: [Field]
 
     package init(
-        _ level: Level, _ name: String, _ fields: KeyValuePairs<String, LogValue> = [:]
+        _ level: GrepvineLogEvent.Level, _ name: String,
+        _ fields: KeyValuePairs<String, LogValue> = [:]
     ) {
         self.level = level
         self.name = name
