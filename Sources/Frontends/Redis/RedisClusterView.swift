@@ -24,9 +24,7 @@ struct RedisClusterView {
     ///   that a single node advertises when it listens on all interfaces.
     init(_ node: Node, reachedAt host: String? = nil) {
         let members = node.context.topology?.members ?? []
-        var endpoints:
-            [(address: GrepvineAddress, respPort: UInt16, availability: MemberAvailability)] = []
-        for member in members {
+        let endpoints = members.map { member in
             var (address, respPort) = node.context.endpoint(of: member)
             if let host, members.count == 1, member.id == node.id,
                 node.configuration.clientHost == nil,
@@ -34,8 +32,8 @@ struct RedisClusterView {
             {
                 address = GrepvineAddress(host: host, port: address.port)
             }
-            endpoints.append(
-                (address, respPort, node.context.availability(of: member.id, node.replica)))
+            let availability = node.context.availability(of: member.id, node.replica)
+            return (address: address, respPort: respPort, availability: availability)
         }
         var ranges: [MasterRange] = []
         var first = Slot(number: 0)

@@ -41,10 +41,6 @@ struct NodeCertificates: Sendable {
         if mode != .accept { connection.startTLS(context, host: host, peerName: nodeName) }
     }
 
-    func identity(of connection: Connection) -> CertificateIdentity? {
-        identity(named: connection.peerName)
-    }
-
     func identity(named name: String?) -> CertificateIdentity? {
         name.map { $0 == nodeName ? .node : .user($0) }
     }

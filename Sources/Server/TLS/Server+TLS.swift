@@ -41,7 +41,7 @@ extension GrepvineServer {
         session.setOrigin(
             ConnectionOrigin(
                 address: connection.peer.description, isEncrypted: connection.isEncrypted,
-                certificate: certificates?.identity(of: connection)))
+                certificate: certificates?.identity(named: connection.peerName)))
         return true
     }
 

@@ -68,7 +68,7 @@ final class SearchThread: @unchecked Sendable {
             commands.wakeup.clear()
             // Fetch the cancellations before the queued commands. Otherwise a cancellation could be
             // handled before the command that starts its search.
-            let cancelled = takeCancelled()
+            let cancelled = lock.withLock { exchange(&cancelledIDs, with: []) }
             commands.drain(into: &batch)
             for command in batch { perform(command) }
             batch.removeAll(keepingCapacity: true)
@@ -94,15 +94,6 @@ final class SearchThread: @unchecked Sendable {
     private var mustStop: Bool { lock.withLock { isStopping } }
 
     private func isCancelled(_ id: UInt64) -> Bool {
-        lock.lock()
-        defer { lock.unlock() }
-        return isStopping || cancelledIDs.contains(id)
-    }
-
-    private func takeCancelled() -> Set<UInt64> {
-        lock.lock()
-        defer { lock.unlock() }
-        defer { cancelledIDs.removeAll() }
-        return cancelledIDs
+        lock.withLock { isStopping || cancelledIDs.contains(id) }
     }
 }

@@ -15,7 +15,7 @@ enum TrackingSubcommands {
     ) throws(CommandFailure) -> CommandReply {
         let request = try Request(arguments)
         if let target = request.redirect { try checkRedirect(from: client, to: target) }
-        switch keyword(arguments[2]) {
+        switch String(argument: arguments[2]).uppercasedKeyword {
         case "ON":
             let tracking = try request.applied(to: client)
             client.state.tracking = tracking
@@ -33,7 +33,9 @@ enum TrackingSubcommands {
         _ client: RedisConnection, _ arguments: RESPArguments
     ) -> CommandReply {
         let error: String? =
-            switch (client.state.tracking?.selection, keyword(arguments[2])) {
+            switch (
+                client.state.tracking?.selection, String(argument: arguments[2]).uppercasedKeyword
+            ) {
             case (nil, _):
                 "ERR CLIENT CACHING can be called only when the client is in tracking mode with"
                     + " OPTIN or OPTOUT mode enabled"
@@ -71,10 +73,6 @@ enum TrackingSubcommands {
         }
     }
 
-    private static func keyword(_ argument: UnsafeRawBufferPointer) -> String {
-        String(decoding: argument.prefix(16), as: UTF8.self).uppercasedKeyword
-    }
-
     /// The options of one call of CLIENT TRACKING.
     private struct Request {
         var redirect: UInt64?
@@ -84,7 +82,10 @@ enum TrackingSubcommands {
         init(_ arguments: RESPArguments) throws(CommandFailure) {
             var index = 3
             while index < arguments.count {
-                let (option, hasValue) = (keyword(arguments[index]), index + 1 < arguments.count)
+                let (option, hasValue) = (
+                    String(argument: arguments[index]).uppercasedKeyword,
+                    index + 1 < arguments.count
+                )
                 index += 1
                 switch option {
                 case "BCAST", "OPTIN", "OPTOUT", "NOLOOP":
