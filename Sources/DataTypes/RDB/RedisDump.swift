@@ -151,9 +151,12 @@ package struct RedisDump {
     private mutating func value(_ kind: ObjectType) -> StoredValue? {
         switch kind {
         case .string: return string().map { StoredValue($0) }
-        case .list: return elements(.list)
-        case .set: return elements(.set)
-        case .hash, .hashWithExpiries, .sortedSet: return pairs(kind)
+        case .list, .set:
+            return elements(kind == .list ? .list : .set) {
+                $0.string().map { CollectionElement($0) }
+            }
+        case .hash, .hashWithExpiries: return elements(.hash) { $0.field(hasExpiry: kind != .hash) }
+        case .sortedSet: return elements(.sortedSet) { $0.scoredMember() }
         case .hashWithRelativeExpiries: return hashWithRelativeExpiries()
         case .hashOfListpackWithExpiries: return packedHashWithExpiries()
         case .intset: return packed(Self.integers, .set)
@@ -189,58 +192,45 @@ package struct RedisDump {
         return StoredValue(members: members)
     }
 
-    private mutating func elements(_ type: GrepvineContentType) -> StoredValue? {
+    /// Decodes a count, and then that many elements with `read`.
+    private mutating func elements(
+        _ type: GrepvineContentType, _ read: (inout Self) -> CollectionElement?
+    ) -> StoredValue? {
         guard let count = length() else { return nil }
         var elements: [CollectionElement] = []
         for _ in 0..<count {
-            guard let name = string() else { return nil }
-            elements.append(CollectionElement(name))
+            guard let element = read(&self) else { return nil }
+            elements.append(element)
         }
         return collection(elements, type)
     }
 
-    private mutating func pairs(_ kind: ObjectType) -> StoredValue? {
-        guard let count = length() else { return nil }
-        var elements: [CollectionElement] = []
-        for _ in 0..<count {
-            guard let name = string() else { return nil }
-            if kind == .sortedSet {
-                guard let bits = reader.readUInt64() else { return nil }
-                let score = Double(bitPattern: bits)
-                guard !score.isNaN else { return nil }
-                elements.append(CollectionElement(name, Array(score.shortestText.utf8)))
-                continue
-            }
-            guard let value = string() else { return nil }
-            var element = CollectionElement(name, value)
-            if kind == .hashWithExpiries {
-                guard let time = reader.readUInt64().map({ Int64(bitPattern: $0) }) else {
-                    return nil
-                }
-                element.expiry = time < 0 ? nil : GrepvineTime(milliseconds: time)
-            }
-            elements.append(element)
-        }
-        return collection(elements, kind == .sortedSet ? .sortedSet : .hash)
+    private mutating func scoredMember() -> CollectionElement? {
+        guard let name = string(), let bits = reader.readUInt64() else { return nil }
+        let score = Double(bitPattern: bits)
+        return score.isNaN ? nil : CollectionElement(name, Array(score.shortestText.utf8))
+    }
+
+    private mutating func field(hasExpiry: Bool) -> CollectionElement? {
+        guard let name = string(), let value = string() else { return nil }
+        guard hasExpiry else { return CollectionElement(name, value) }
+        guard let time = reader.readUInt64().map({ Int64(bitPattern: $0) }) else { return nil }
+        let expiry = time < 0 ? nil : GrepvineTime(milliseconds: time)
+        return CollectionElement(name, value, expiry: expiry)
     }
 
     /// Decodes the earliest expiry and then the fields. Each begins with its expiry's offset from
     /// the earliest plus 1, or with 0 if it has no expiry.
     private mutating func hashWithRelativeExpiries() -> StoredValue? {
-        guard let earliest = reader.readUInt64().flatMap({ Int64(exactly: $0) }),
-            let count = length()
-        else { return nil }
-        var fields: [CollectionElement] = []
-        for _ in 0..<count {
-            guard let offset = length(), let name = string(), let value = string() else {
+        guard let earliest = reader.readUInt64().flatMap({ Int64(exactly: $0) }) else { return nil }
+        return elements(.hash) { dump in
+            guard let offset = dump.length(), var field = dump.field(hasExpiry: false) else {
                 return nil
             }
             let (time, overflow) = earliest.addingReportingOverflow(Int64(offset) - 1)
-            guard !overflow else { return nil }
-            let expiry = offset == 0 ? nil : GrepvineTime(milliseconds: time)
-            fields.append(CollectionElement(name, value, expiry: expiry))
+            field.expiry = offset == 0 ? nil : GrepvineTime(milliseconds: time)
+            return overflow ? nil : field
         }
-        return collection(fields, .hash)
     }
 
     /// Decodes the earliest expiry, which is not needed, and then a listpack in which a field
