@@ -38,9 +38,8 @@ enum PubSubCommands {
         RESPCommandSpec(
             "spublish", 3, "pubsub",
             "Publishes a message to the subscribers of a shard channel on every node.",
-            traits: .fast, reach: .channel, exec: .shardMessage
-        ) { publish($0, toShard: true, $1, node: $2, output: &$3) },
-        RESPCommandSpec(.publish) { publish($0, $1, node: $2, output: &$3) },
+            traits: .fast, reach: .channel, exec: .shardMessage, publishing(toShard: true)),
+        RESPCommandSpec(.publish, publishing(toShard: false)),
         RESPCommandSpec(
             "pubsub", -2, "pubsub",
             "Inspects subscriptions: CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB.",
@@ -89,17 +88,14 @@ enum PubSubCommands {
 
     /// Implements PUBLISH and SPUBLISH. The message is sent once the client's earlier commands have
     /// completed, so that a subscriber can read what they wrote.
-    private static func publish(
-        _ client: RedisConnection, toShard: Bool = false, _ arguments: RESPArguments,
-        node: Node,
-        output: inout IOBuffer
-    ) {
-        if let error = lengthError(in: [arguments[1]], isShard: toShard) {
-            return client.reply(error: error, &output)
+    private static func publishing(toShard: Bool) -> RESPCommandSpec.Handler {
+        submitting { (_, arguments, _) throws(CommandFailure) in
+            if let error = lengthError(in: [arguments[1]], isShard: toShard) {
+                throw CommandFailure(text: error)
+            }
+            let prefix = toShard ? Subscriptions.shardPrefix : []
+            return PendingCommand(.publish(channelPrefix: prefix), .commandReply)
         }
-        let command = PendingCommand(
-            .publish(channelPrefix: toShard ? Subscriptions.shardPrefix : []), .commandReply)
-        client.submit(command, arguments, node: node, output: output)
     }
 
     /// Returns the error for the first channel name or pattern that cannot be sent between nodes.

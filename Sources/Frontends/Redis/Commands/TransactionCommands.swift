@@ -25,8 +25,8 @@ enum TransactionCommands {
         RESPCommandSpec(
             "watch", -2, "transactions",
             "Watches keys, so that the next EXEC is aborted if any of them changes.",
-            keys: KeySpec((1, -1, 1)), traits: [.fast, .uncached, .notQueued], access: ([], [])
-        ) { watch($0, $1, node: $2, output: &$3) },
+            keys: KeySpec((1, -1, 1)), traits: [.fast, .uncached, .notQueued], access: ([], []),
+            submitting(watch)),
         RESPCommandSpec("unwatch", 1, "transactions", "Stops watching all keys.", traits: .fast) {
             client, _, _, output in
             client.state.watched = nil
@@ -91,28 +91,25 @@ enum TransactionCommands {
 
     private static let maxWatchedKeys = 100_000
 
-    private static func watch(
-        _ client: RedisConnection, _ arguments: RESPArguments, node: Node,
-        output: inout IOBuffer
-    ) {
+    private static func watch(_ client: RedisConnection, _ arguments: RESPArguments, _ node: Node)
+        throws(CommandFailure) -> PendingCommand
+    {
         guard client.state.multiState == nil else {
-            return rejectAndAbort(client, "ERR WATCH inside MULTI is not allowed", &output)
+            client.state.multiState?.isAborted = true
+            throw CommandFailure(text: "ERR WATCH inside MULTI is not allowed")
         }
         var watch = client.state.watched ?? WatchState()
         watch.bytes += arguments.dropFirst().reduce(0) { $0 + $1.count }
         guard watch.keys.count + arguments.count - 1 <= maxWatchedKeys,
             watch.bytes <= WatchState.maxBytes
         else {
-            return client.reply(
-                error: "ERR a connection can watch at most \(maxWatchedKeys) keys of"
-                    + " \(WatchState.maxBytes) bytes in total", &output)
+            throw CommandFailure(
+                text: "ERR a connection can watch at most \(maxWatchedKeys) keys of"
+                    + " \(WatchState.maxBytes) bytes in total")
         }
         watch.keys += arguments.dropFirst().map { GrepvineKey(Array($0)) }
         client.state.watched = watch
-        client.submit(
-            PendingCommand(.watch, .watch, requestCount: arguments.count - 1, isBarrier: true),
-            arguments,
-            node: node, output: output)
+        return PendingCommand(.watch, .watch, requestCount: arguments.count - 1, isBarrier: true)
     }
 
     /// Runs the queued commands. Commands on a single key run as one atomic command, which is
