@@ -61,16 +61,15 @@ package struct PartitionSet: Hashable, Sendable {
     private static func bit(_ partition: Partition) -> UInt64 {
         1 << UInt64(partition.number % 64)
     }
+}
 
-    /// Encodes the set as sixteen 64-bit words.
-    package func write(to writer: inout ByteWriter) {
-        for word in words { writer.write(word) }
-    }
+/// A set is encoded as sixteen 64-bit words.
+extension PartitionSet: WireValue {
+    package func write(to body: inout ByteWriter) { for word in words { body.write(word) } }
 
-    package init?(reading reader: inout ByteReader) {
-        for index in words.indices {
-            guard let word = reader.readUInt64() else { return nil }
-            words[index] = word
-        }
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        var set = Self()
+        for index in set.words.indices { set.words[index] = try body.read() }
+        return set
     }
 }

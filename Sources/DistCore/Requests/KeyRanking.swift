@@ -59,56 +59,46 @@ package struct KeyRanking: Hashable, Sendable {
         largest = Self.top(limit, of: largest)
         prefixes = Self.top(limit, of: prefixes)
     }
+}
 
-    package var encoded: [UInt8] {
-        var body = ByteWriter()
+/// Unlike other keys, the name of a prefix may be empty.
+extension KeyRanking: WireValue {
+    package func write(to body: inout ByteWriter) {
         body.write(requestRate)
-        body.write(UInt8(isTruncated ? 1 : 0))
+        isTruncated.write(to: &body)
         for rows in [hot, largest, prefixes] {
             body.write(UInt32(rows.count))
             for (key, row) in Self.sorted(rows) {
-                body.write(uint16Prefixed: key.bytes)
+                key.write(to: &body)
                 body.write(row.amount, row.count)
-                body.write(row.type.rawValue)
+                row.type.write(to: &body)
             }
         }
-        return body.bytes
     }
 
-    package init?(reading reader: inout ByteReader) {
-        guard let rate = reader.readUInt64(), let flag = reader.readUInt8(),
-            let hot = Self.readRows(&reader), let largest = Self.readRows(&reader),
-            let prefixes = Self.readRows(&reader)
-        else { return nil }
-        (self.hot, self.largest, self.prefixes) = (hot, largest, prefixes)
-        (requestRate, isTruncated) = (rate, flag != 0)
-    }
-
-    private static func readRows(_ reader: inout ByteReader) -> [GrepvineKey: Row]? {
-        guard let length = reader.readUInt32() else { return nil }
-        var rows: [GrepvineKey: Row] = [:]
-        for _ in 0..<length {
-            guard let key = reader.readUInt16Prefixed(), let amount = reader.readUInt64(),
-                let count = reader.readUInt64(), let type = reader.readUInt8()
-            else { return nil }
-            rows[GrepvineKey(Array(key))] = Row(
-                amount: amount, count: count, type: .init(rawValue: type))
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        var ranking = Self()
+        (ranking.requestRate, ranking.isTruncated) = try (body.read(), body.read())
+        for table in [\Self.hot, \.largest, \.prefixes] {
+            for _ in 0..<(try body.read(UInt32.self)) {
+                let length = Int(try body.read(UInt16.self))
+                let key = try body.read(count: length) { GrepvineKey([UInt8](copying: $0)) }
+                let row = try Row(amount: body.read(), count: body.read(), type: body.read())
+                ranking[keyPath: table][key] = row
+            }
         }
-        return rows
+        return ranking
     }
 }
 
 /// A report embeds the packed form, in which nodes exchange thousands of rows.
 extension KeyRanking: Codable {
     package init(from decoder: any Decoder) throws {
-        self = try decoder.decode([UInt8].self) { bytes in
-            var reader = ByteReader(bytes)
-            return Self(reading: &reader)
-        }
+        self = try decoder.decode([UInt8].self) { $0.withRawSpan { Self(wireBytes: $0) } }
     }
 
     package func encode(to encoder: any Encoder) throws {
         var container = encoder.singleValueContainer()
-        try container.encode(encoded)
+        try container.encode(wireBytes)
     }
 }

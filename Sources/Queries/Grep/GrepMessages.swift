@@ -68,19 +68,6 @@ package struct GrepCancelMessage: EmptyMessage {
 }
 
 extension SearchState: WireValue {}
-extension DatabaseSet: WireValue {}
-
-extension KeyPattern: WireStruct {
-    package static let layout = WireLayout(Self.init(_:), \.glob)
-}
-
-extension KeyScope.Entry: WireStruct {
-    package static let layout = WireLayout(Self.init, \.pattern, \.databases)
-}
-
-extension KeyScope: WireStruct {
-    package static let layout = WireLayout(Self.init(_:), \.entries)
-}
 
 extension UnconfirmedHit: WireStruct {
     static let layout = WireLayout(

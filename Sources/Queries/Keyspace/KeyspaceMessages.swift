@@ -81,17 +81,6 @@ extension KeyPrefixes: WireValue {
     }
 }
 
-extension KeyRanking: WireValue {
-    package func write(to body: inout ByteWriter) { encoded.write(to: &body) }
-
-    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        try body.read([UInt8].self) {
-            var reader = ByteReader($0)
-            return Self(reading: &reader)
-        }
-    }
-}
-
 extension StatisticsQuery: WireValue {
     package var isValid: Bool { prefix.count <= GrepvineKey.maxLength }
 

@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineStorage
 
 /// Asks the other owners to evict for a node that is short of memory and defers to them (rule E2).

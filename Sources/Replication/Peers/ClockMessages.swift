@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// Requests a peer's wall-clock time and cluster time, and an extension of the `MembershipLease`.
 package struct ClockMessage: EmptyMessage {

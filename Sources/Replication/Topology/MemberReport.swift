@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// The state that a node reports to its peers (docs/design/topology.md).
 package struct MemberReport: Equatable, WireStruct {

@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// `registerRequest`: a request to a council member about the topology that follows the epoch in
 /// the frame header.
 package struct RegisterRequest: DecodablePeerMessage, WireStruct, Equatable {

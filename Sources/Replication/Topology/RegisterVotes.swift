@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// A council member's Paxos acceptor state for the topology of the next epoch. It is on disk before
 /// any reply that depends on it is sent, and is cleared when the node adopts a newer topology.

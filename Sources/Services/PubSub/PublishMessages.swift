@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 package import GrepvineReplication
 package import GrepvineStorage
 

@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 package import GrepvineReplication
 
 /// A message from a tracker to an owner: the keys that its clients hold, and its heartbeat.

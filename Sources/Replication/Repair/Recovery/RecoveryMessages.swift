@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineStorage
 
 /// Requests one page of a partition's records, for recovery or a move. If the digests match at the

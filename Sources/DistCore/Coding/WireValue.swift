@@ -1,8 +1,6 @@
-package import GrepvineDistCore
-import GrepvineTransport
-
-/// A value in a message between nodes (docs/reference/protocol.md). The encoding has no names and
-/// no padding: the fields follow each other in the order of a `WireLayout`.
+/// A value in a message between nodes, or in a stored record (docs/reference/protocol.md). The
+/// encoding has no names and no padding: the fields follow each other in the order of a
+/// `WireLayout`.
 ///
 /// A peer's bytes are untrusted. Decoding reads from a `RawSpan`, which checks all bounds, and
 /// shortens the span by what it has read.
@@ -16,6 +14,19 @@ package protocol WireValue {
 
 extension WireValue {
     package var isValid: Bool { true }
+
+    package var wireBytes: [UInt8] {
+        var body = ByteWriter()
+        write(to: &body)
+        return body.bytes
+    }
+
+    /// Decodes a value that occupies all of the bytes; nil if it is malformed.
+    package init?(wireBytes: RawSpan) {
+        var rest = wireBytes
+        guard let value = try? rest.read(Self.self), rest.isEmpty else { return nil }
+        self = value
+    }
 }
 
 /// The error for bytes that are not a valid message.
@@ -96,7 +107,7 @@ extension RawSpan {
 extension WireValue where Self: FixedWidthInteger & BitwiseCopyable {
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
         try body.read(count: bitWidth / 8) {
-            Self(littleEndian: $0.unsafeLoadUnaligned(as: Self.self))
+            Self(littleEndian: unsafe $0.unsafeLoadUnaligned(as: Self.self))
         }
     }
 }
@@ -185,7 +196,9 @@ extension Optional: WireValue where Wrapped: WireValue {
 extension Array: WireValue where Element: WireValue {
     package func write(to body: inout ByteWriter) {
         body.write(UInt32(count))
-        if Element.self == UInt8.self { return withUnsafeBytes { body.write(raw: $0) } }
+        if Element.self == UInt8.self {
+            return unsafe withUnsafeBytes { unsafe body.write(raw: $0) }
+        }
         for element in self { element.write(to: &body) }
     }
 

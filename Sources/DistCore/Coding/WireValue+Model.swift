@@ -1,6 +1,3 @@
-package import GrepvineDistCore
-import GrepvineTransport
-
 // The encodings of the core types that several messages have.
 
 extension HybridTimestamp: WireValue {}
@@ -10,7 +7,7 @@ extension GrepvineVersion: WireValue {
     package func write(to body: inout ByteWriter) { body.write(self) }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        try body.read(count: 16) { $0.version(at: 0) }
+        try Self(clock: body.read(), origin: body.read())
     }
 }
 
@@ -32,15 +29,6 @@ extension Partition: WireValue {
     }
 }
 
-extension PartitionSet: WireValue {
-    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        try body.read(count: Partition.count / 8) {
-            var reader = ByteReader([UInt8](copying: $0))
-            return PartitionSet(reading: &reader)
-        }
-    }
-}
-
 extension NodeID: WireStruct {
     package static let layout = WireLayout(Self.init(high:low:), \.high, \.low)
 }
@@ -57,22 +45,16 @@ extension PartitionDigest: WireStruct {
     package static let layout = WireLayout(Self.init, \.count, \.low, \.high)
 }
 
-/// A response keeps the encoding that clients get.
-extension Response: WireValue {
-    package func write(to body: inout ByteWriter) { encoded().write(to: &body) }
+extension DatabaseSet: WireValue {}
 
-    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        let length = Int(try body.read(UInt32.self))
-        return try body.read(count: length) { $0.withUnsafeBytes { try? Response(decoding: $0) } }
-    }
+extension KeyPattern: WireStruct {
+    package static let layout = WireLayout(Self.init(_:), \.glob)
 }
 
-extension Topology: WireValue {
-    package func write(to body: inout ByteWriter) { Response.topology(self).write(to: &body) }
+extension KeyScope.Entry: WireStruct {
+    package static let layout = WireLayout(Self.init, \.pattern, \.databases)
+}
 
-    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
-        try body.read(Response.self) {
-            if case .topology(let topology) = $0 { topology } else { nil }
-        }
-    }
+extension KeyScope: WireStruct {
+    package static let layout = WireLayout(Self.init(_:), \.entries)
 }
