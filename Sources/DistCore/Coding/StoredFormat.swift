@@ -1,5 +1,5 @@
 /// A type that data directories hold. Renaming a property must not change such a format, so
-/// `GrepvineTransport` encodes it by hand, and embeds those bytes in a `Codable` message.
+/// `GrepvineTransport` encodes it without names, and embeds those bytes in a `Codable` message.
 package protocol StoredFormat: Codable {}
 
 extension StoredFormat {

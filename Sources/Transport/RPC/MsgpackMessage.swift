@@ -1,4 +1,6 @@
-/// A value with a hand-written encoding, which other releases must be able to read: a handshake, or
+package import GrepvineDistCore
+
+/// A value with a fixed order of fields, which other releases must be able to read: a handshake, or
 /// a format that data directories hold.
 package protocol MsgpackMessage {
     func write(to writer: inout MsgpackWriter)
@@ -14,5 +16,20 @@ extension MsgpackMessage {
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         self = try decodeMessage(bytes, Self.read)
+    }
+}
+
+/// A wire value, which is one binary value in msgpack.
+package protocol WireMessage: MsgpackMessage, WireValue {}
+
+extension WireMessage {
+    package func write(to writer: inout MsgpackWriter) { writer.write(binary: wireBytes) }
+
+    package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Self {
+        let bytes = try reader.readSlice()
+        guard let value = Self(wireBytes: bytes.bytes) else {
+            throw .invalid("a valid \(Self.self)")
+        }
+        return value
     }
 }

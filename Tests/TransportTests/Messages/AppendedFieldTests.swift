@@ -57,17 +57,17 @@ struct AppendedFieldTests {
     }
 
     @Test("a job rejects a query with an appended field")
-    func jobQuery() throws {
+    func jobQuery() {
         var query = GrepQuery("x")
         query.consistency = .quorum
+        func job(withQuery bytes: [UInt8]) -> JobSpecification? {
+            var body = ByteWriter()
+            body.write(case: 0, bytes, Int64?.none, HybridTimestamp?.none, Int?.none, false)
+            return body.bytes.withRawSpan { JobSpecification(wireBytes: $0) }
+        }
         let known = Array(Request.grep(query).encoded().dropFirst(2))
-        let message = JobSpecification.grep(GrepJob(query, .delete)).encoded()
-        _ = try message.withUnsafeBytes { try JobSpecification(decoding: $0) }
-        let found = message.indices.first { message[$0...].starts(with: known) }
-        let start = try #require(found)
-        var longer = message
-        longer.replaceSubrange(start..<start + known.count, with: extended(known))
-        #expect(longer.withUnsafeBytes { try? JobSpecification(decoding: $0) } == nil)
+        #expect(job(withQuery: known) == .grep(GrepJob(query, .delete)))
+        #expect(job(withQuery: extended(known)) == nil)
     }
 
     @Test("reading continues after the skipped fields of a nested array")

@@ -30,7 +30,8 @@ enum MessageCorpus {
     private static let jobs: [Job] = {
         var owner = JobOwner(name: "ann", generation: 3)
         owner.writeScope = KeyScope([.init(pattern: KeyPattern(prefix: [1]), databases: .all)])
-        let work = GrepJob(GrepQuery("a"), .expire(.seconds(1)), cutoff: version.clock)
+        let work = GrepJob(
+            GrepQuery("a"), .expire(GrepJob.lifetimes.upperBound), cutoff: version.clock)
         let file = ImportJob(name: "f", size: 15, fingerprint: "x", partSize: 10)
         return [JobSpecification.grep(work), .importFile(file)].map {
             var job = Job(id: "j", $0, owner: owner, now: GrepvineTime(milliseconds: 5))

@@ -68,7 +68,7 @@ extension MsgpackWriter {
         write(failure.message)
         write(failure.isDefinite)
         write(failure.version)
-        write(optional: failure.epoch)
+        if let epoch = failure.epoch { write(epoch) } else { writeNil() }
     }
 
     private mutating func writePair(_ first: UInt64, _ second: UInt64) {
@@ -195,7 +195,7 @@ extension MsgpackReader {
         let message = try readString()
         let isDefinite = try readBool()
         let version = try readOptionalVersion()
-        let epoch = try readOptionalUInt()
+        let epoch = try readNilIfPresent() ? nil : try readUInt()
         return GrepvineFailure(
             code, message, isDefinite: isDefinite, version: version, epoch: epoch)
     }
