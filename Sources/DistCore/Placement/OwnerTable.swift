@@ -49,3 +49,15 @@ package struct OwnerTable: Hashable, Sendable {
         return true
     }
 }
+
+extension OwnerTable: WireValue {
+    package func write(to body: inout ByteWriter) {
+        indexes.write(to: &body)
+        lengths.write(to: &body)
+    }
+
+    package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
+        let indexes = try body.read([UInt16].self)
+        return try body.read([UInt16].self) { Self(indexes: indexes, lengths: $0) }
+    }
+}

@@ -75,3 +75,42 @@ package struct ClusterSettings: Hashable, Sendable {
 
     package init() {}
 }
+
+// The encodings of these types in a topology, which also determine its digest.
+
+extension PartitionMove: WireStruct {
+    package static let layout = WireLayout(Self.init, \.source, \.destination)
+}
+
+extension RebalancePlan: WireStruct {
+    package static let layout = WireLayout(
+        Self.init, \.target, \.origin, \.originReplicas, \.originWeights, \.originCopies,
+        \.moveCount, \.epoch, \.isRollback)
+}
+
+extension RebalanceState: WireStruct {
+    package static let layout = WireLayout(
+        Self.init(_:_:_:_:_:), \.moves, \.changedAt, \.staleOwners, \.resets, \.plan)
+
+    package var isValid: Bool { resets.values.allSatisfy { $0.rawValue <= Int64.max } }
+
+    private init(
+        _ moves: [Partition: PartitionMove], _ changedAt: [UInt64], _ staleOwners: [Partition: Int],
+        _ resets: [Partition: HybridTimestamp], _ plan: RebalancePlan?
+    ) {
+        (self.moves, self.changedAt, self.staleOwners) = (moves, changedAt, staleOwners)
+        (self.resets, self.plan) = (resets, plan)
+    }
+}
+
+extension ClusterSettings: WireStruct {
+    package static let layout = WireLayout(
+        Self.init(_:_:_:_:), \.version, \.values, \.accounts, \.rules)
+
+    private init(
+        _ version: UInt64, _ values: [String: String], _ accounts: [String: String],
+        _ rules: [String: String]
+    ) {
+        (self.version, self.values, self.accounts, self.rules) = (version, values, accounts, rules)
+    }
+}

@@ -12,7 +12,7 @@ private struct TopologyFields {
     var indexes = [0, 1] + Self.zeros.dropFirst()
     var lengths = [2] + Self.ones.dropFirst()
     var processes = ["", ""]
-    var partition: UInt64 = 0
+    var partition: UInt16 = 0
     var source: NodeID? = Self.members[0].id
     var destination: NodeID? = Self.members[1].id
     var changedAt = [UInt64](repeating: 5, count: Partition.count)
@@ -38,35 +38,23 @@ private struct TopologyFields {
         for numbers in [indexes, lengths] { writer.write(binary: Self.packed(numbers)) }
         writer.writeArray(count: processes.count)
         for process in processes { writer.write(process) }
-        writeRebalanceState(to: &writer)
-        writer.writeArray(count: 3)
-        writer.write(count: 1)
-        for valuesOrAccounts in [0, 0] { writer.writeArray(count: valuesOrAccounts) }
+        writer.write(binary: rebalanceState)
+        var settings = ClusterSettings()
+        settings.version = 1
+        writer.write(binary: settings.wireBytes)
         return writer.bytes
     }
 
-    private func writeRebalanceState(to writer: inout MsgpackWriter) {
-        for count in [4, 1, 3] { writer.writeArray(count: count) }
-        writer.write(partition)
-        for node in [source, destination] { writer.write(node) }
-        writer.writeArray(count: changedAt.count)
-        for epoch in changedAt { writer.write(epoch) }
-        if hasPlan { writePlan(to: &writer) } else { writer.writeNil() }
-        writer.writeArray(count: staleOwners == nil ? 0 : 1)
-        guard let staleOwners else { return }
-        writer.writeArray(count: 2)
-        for partitionOrCount in [9, staleOwners] { writer.write(count: partitionOrCount) }
-    }
-
-    private func writePlan(to writer: inout MsgpackWriter) {
-        writer.writeArray(count: 10)
-        for numbers in [target, targetLengths, origin, Self.ones] {
-            writer.write(binary: Self.packed(numbers))
-        }
-        writer.write(count: originReplicas)
-        writer.write(binary: Self.packed(originWeights))
-        for copiesMovesOrEpoch in [1, 1024, 4] { writer.write(count: copiesMovesOrEpoch) }
-        writer.write(false)
+    private var rebalanceState: [UInt8] {
+        let moves = [partition: PartitionMove(source: source, destination: destination)]
+        let stale: [UInt16: Int] = staleOwners.map { [9: $0] } ?? [:]
+        let resets: [UInt16: HybridTimestamp] = [:]
+        let fields: [any WireValue] = [moves, changedAt, stale, resets, hasPlan]
+        let plan: [any WireValue] = [
+            target, targetLengths, origin, Self.ones, originReplicas, originWeights, 1, 1024,
+            UInt64(4), false,
+        ]
+        return (hasPlan ? fields + plan : fields).flatMap { $0.wireBytes }
     }
 }
 

@@ -1,5 +1,8 @@
 package import GrepvineDistCore
 
+extension RebalanceState: WireMessage {}
+extension ClusterSettings: WireMessage {}
+
 extension Topology: MsgpackMessage {
     package func write(to writer: inout MsgpackWriter) {
         writer.writeArray(count: 10)
@@ -13,8 +16,8 @@ extension Topology: MsgpackMessage {
         writer.write(binary: PackedUInt16.encode(owners.lengths))
         writer.writeArray(count: members.count)
         for member in members { writer.write(member.process) }
-        writer.write(rebalance)
-        writer.write(settings)
+        rebalance.write(to: &writer)
+        settings.write(to: &writer)
     }
 
     package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Topology {
@@ -27,9 +30,8 @@ extension Topology: MsgpackMessage {
         let owners = OwnerTable(indexes: indexes, lengths: try reader.readPackedNumbers())
         try reader.enterArray(exactly: members.count)
         for index in members.indices { members[index].process = try reader.readString() }
-        let (rebalance, settings) = (
-            try reader.readRebalanceState(), try reader.readClusterSettings()
-        )
+        let rebalance = try RebalanceState.read(from: &reader)
+        let settings = try ClusterSettings.read(from: &reader)
         // Each of these is incremented later.
         let counters: [UInt64] = [epoch, settings.version] + members.map(\.bootEpoch)
         guard counters.allSatisfy({ $0 <= Int64.max }) else { throw .invalid("63-bit epochs") }
