@@ -80,7 +80,7 @@ final class FakeNode: @unchecked Sendable {
     private var greeting = HandshakeBehaviour.welcome()
     /// The lead of the node's wall clock over this machine's; nil if the node sends no timestamps.
     private var clockOffset: Duration?
-    private var pong: PongMessage? = PongMessage(suspects: [])
+    private var pong: [NodeID]? = []
     private let wakeup: Wakeup
     private let commands: Mailbox<Command>
     /// Whether the node has no cluster at its handshakes, and epoch 1 afterwards.
@@ -132,7 +132,9 @@ final class FakeNode: @unchecked Sendable {
 
     func setClock(ahead clockOffset: Duration) { lock.withLock { self.clockOffset = clockOffset } }
 
-    func suspect(_ nodes: FakeNode...) { lock.withLock { pong?.suspects = nodes.map(\.id) } }
+    func suspect(_ nodes: FakeNode...) {
+        lock.withLock { if pong != nil { pong = nodes.map(\.id) } }
+    }
 
     /// Stops answering, like a paused process whose kernel still accepts connections.
     func hang() {
@@ -235,10 +237,10 @@ final class FakeNode: @unchecked Sendable {
         if FrameKind(rawValue: header.kind) == .ping {
             guard let pong = lock.withLock({ pong }) else { return }
             let epoch: UInt64 = isForming.load(ordering: .relaxed) ? 1 : 0
-            return send(.pong, 0, pong.encoded(), on: connection, epoch: epoch)
+            return send(.pong, 0, pong.wireBytes, on: connection, epoch: epoch)
         }
         if FrameKind(rawValue: header.kind) == .missedWrite {
-            return MissedWriteMessage(decoding: body.bytes).map(missed.add) ?? close(token)
+            return MissedWriteMessage(wireBytes: body.bytes).map(missed.add) ?? close(token)
         }
         if let frame = ownerFrame(header, body, token) { return handle(frame, connection) }
         if [.writeBatch, .versionBatch, .readBatch].contains(FrameKind(rawValue: header.kind)) {

@@ -134,9 +134,9 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         name: "missed",
         samples: [
             MissedWriteMessage(owner: NodeID(high: 1, low: 2), version: version, key: record.key)
-                .encoded()
+                .wireBytes
         ]
-    ) { MissedWriteMessage(decoding: $0.bytes)?.encoded() }
+    ) { MissedWriteMessage(wireBytes: $0.bytes)?.wireBytes }
 
     private static let readReply = MessageKind(
         name: "readReply",

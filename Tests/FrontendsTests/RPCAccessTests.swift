@@ -277,7 +277,7 @@ struct RPCAccessTests {
         let denied = node.test.metrics.access.deniedRequests
         let missed = MissedWriteMessage(
             owner: NodeID(high: 5, low: 5), version: .zero, key: "other/a")
-        #expect(client.send(.missedWrite, missed.encoded()).isEmpty)
+        #expect(client.send(.missedWrite, missed.wireBytes).isEmpty)
         #expect(node.test.metrics.access.deniedRequests == denied + 1)
         let accept = WriteMessage(ballot: .zero).encoded(with: own)
         #expect(client.send(.write, accept).isEmpty && client.session.state == .closing)

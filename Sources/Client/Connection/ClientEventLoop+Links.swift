@@ -383,10 +383,10 @@ extension ClientEventLoop {
             observe(header.clock)
             refreshIfStale(epoch: header.epoch, at: link.address)
         case (.ready, .pong):
-            guard let pong = unsafe PongMessage(decoding: body.bytes) else {
+            guard let suspects = unsafe [NodeID](wireBytes: body.bytes) else {
                 throw .invalid("a pong")
             }
-            handlePong(pong, header, on: link)
+            handlePong(suspects, header, on: link)
         case (.ready, .writeReply), (.ready, .readReply), (.ready, .writeBatchReply),
             (.ready, .versionBatchReply),
             (.ready, .readBatchReply):
@@ -558,11 +558,11 @@ extension ClientEventLoop {
         }
     }
 
-    private func handlePong(_ pong: PongMessage, _ header: FrameHeader, on link: NodeLink) {
+    private func handlePong(_ suspects: [NodeID], _ header: FrameHeader, on link: NodeLink) {
         recordClusterTime(header.clock)
         observe(header.clock)
         refreshIfStale(epoch: header.epoch, at: link.address)
-        link.suspects = Set(pong.suspects)
+        link.suspects = Set(suspects)
         // A node that is cut off from its peers suspects all of them, so one report is not enough.
         let witnesses = memberLinks.filter { $0.state == .ready && !$0.health.isUnresponsive }
         for member in memberLinks

@@ -438,7 +438,7 @@ extension ClientEventLoop {
         else { return }
         for owner in write.missing {
             let body = MissedWriteMessage(owner: owner, version: write.version, key: fanOut.key)
-                .encoded()
+                .wireBytes
             guard connection.output.count + body.count < connection.outputLimit else { return }
             connection.output.appendFrame(
                 FrameHeader(kind: FrameKind.missedWrite.rawValue, requestID: 0), body: body)

@@ -226,7 +226,7 @@ extension RPCAuthorization {
                 return (8 + record.size, allowsWrite(of: record, id, node, &output))
             }
         case .missedWrite:
-            guard let key = MissedWriteMessage(decoding: body.bytes)?.key.bytes else {
+            guard let key = MissedWriteMessage(wireBytes: body.bytes)?.key.bytes else {
                 return .invalid
             }
             let operation = Operation(.set, keys: [(key, .write)])

@@ -227,6 +227,6 @@ extension NodeContext {
         let header = FrameHeader(
             kind: FrameKind.pong.rawValue, requestID: 0, epoch: epoch,
             clock: clockForClients.rawValue)
-        output.appendFrame(header, body: PongMessage(suspects: suspects ?? []).encoded())
+        output.appendFrame(header, body: (suspects ?? []).wireBytes)
     }
 }

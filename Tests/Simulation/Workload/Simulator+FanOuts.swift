@@ -258,7 +258,7 @@ extension Simulator {
             let message = MissedWriteMessage(owner: owner, version: write.version, key: fanOut.key)
             output.appendFrame(
                 FrameHeader(kind: FrameKind.missedWrite.rawValue, requestID: 0),
-                body: message.encoded())
+                body: message.wireBytes)
         }
         send(output.bytes, toOwner: fanOut.machines[holder], call: fanOut.call)
     }

@@ -142,14 +142,14 @@ struct ReplicaMessageTests {
     func missed() {
         let message = MissedWriteMessage(
             owner: NodeID(high: 1, low: 2), version: Self.version(7), key: GrepvineKey([7, 8, 9]))
-        let bytes = message.encoded()
-        #expect(bytes.withUnsafeBytes { MissedWriteMessage(decoding: $0.bytes) } == message)
+        let bytes = message.wireBytes
+        #expect(bytes.withUnsafeBytes { MissedWriteMessage(wireBytes: $0.bytes) } == message)
         for count in 0...32 {
             #expect(
-                bytes[..<count].withUnsafeBytes { MissedWriteMessage(decoding: $0.bytes) } == nil)
+                bytes[..<count].withUnsafeBytes { MissedWriteMessage(wireBytes: $0.bytes) } == nil)
         }
         let long = bytes + [UInt8](repeating: 1, count: GrepvineKey.maxLength)
-        #expect(long.withUnsafeBytes { MissedWriteMessage(decoding: $0.bytes) } == nil)
+        #expect(long.withUnsafeBytes { MissedWriteMessage(wireBytes: $0.bytes) } == nil)
     }
 
     @Test("every read reply round-trips, and a truncated one is rejected")

@@ -95,7 +95,7 @@ extension HintedHandoff {
         fromClient body: UnsafeRawBufferPointer, _ context: NodeContext,
         _ replica: LocalReplica
     ) -> Bool {
-        guard let missed = MissedWriteMessage(decoding: body.bytes) else { return false }
+        guard let missed = MissedWriteMessage(wireBytes: body.bytes) else { return false }
         let partition = Partition(of: missed.key)
         guard missed.owner != context.id, context.isOwner(of: partition),
             context.topology?.isOwner(missed.owner, of: partition) == true

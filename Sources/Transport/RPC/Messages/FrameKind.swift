@@ -18,7 +18,8 @@ package struct FrameKind: RawRepresentable, Hashable, Sendable {
     /// A coordinating client's report to one replica that another replica missed a write; the body
     /// is a `MissedWriteMessage`.
     package static let missedWrite = FrameKind(rawValue: 12)
-    /// A client's empty request for a `pong`, whose body is a `PongMessage`.
+    /// A client's empty request for a `pong`, whose body is a wire value: the list of members
+    /// that the node suspects or has declared dead.
     package static let ping = FrameKind(rawValue: 13)
     package static let pong = FrameKind(rawValue: 14)
 

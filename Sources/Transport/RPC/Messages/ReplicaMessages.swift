@@ -207,35 +207,18 @@ package struct PaxosPrepareMessage: Hashable, Sendable {
 }
 
 /// The body of a `missedWrite` frame: it reports that `owner` appears to lack this version of
-/// `key`, so that the receiver, which holds the version, stores a hint (rule H1). The layout is a
-/// 32-byte header, then the key. There is no reply.
-package struct MissedWriteMessage: Hashable, Sendable {
+/// `key`, so that the receiver, which holds the version, stores a hint (rule H1). It has no reply.
+package struct MissedWriteMessage: Hashable, Sendable, WireStruct {
+    package static let layout = WireLayout(Self.init, \.owner, \.version, \.key)
+
     package var owner: NodeID
     package var version: GrepvineVersion
     package var key: GrepvineKey
-
-    private static let headerSize = 32
 
     package init(owner: NodeID, version: GrepvineVersion, key: GrepvineKey) {
         self.owner = owner
         self.version = version
         self.key = key
-    }
-
-    package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: Self.headerSize + key.bytes.count)
-        body.write(owner)
-        body.write(version)
-        body.write(raw: key.bytes)
-        return body.bytes
-    }
-
-    package init?(decoding body: RawSpan) {
-        let maxSize = Self.headerSize + GrepvineKey.maxLength
-        guard body.byteCount > Self.headerSize, body.byteCount <= maxSize else { return nil }
-        owner = NodeID(high: body.word(at: 0), low: body.word(at: 8))
-        version = body.version(at: 16)
-        key = GrepvineKey([UInt8](copying: body.extracting(Self.headerSize...)))
     }
 }
 
