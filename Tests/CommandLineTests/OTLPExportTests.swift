@@ -28,10 +28,9 @@ struct OTLPExportTests {
             attributes: ["n": .integer(-7)], isError: true)
         let first = GrepvineSpanBatch(cluster: "c", node: "n1", spans: [span])
         (span.parentSpanID, span.name, span.attributes, span.isError) = (nil, "b", [:], false)
-        var output = IOBuffer()
+        var bytes: [UInt8] = []
         OTLPEncoder(resource: ["service.name": "s"]).encode(
-            [first, GrepvineSpanBatch(cluster: "c", node: "n1", spans: [span])], to: &output)
-        let bytes = output.bytes
+            [first, GrepvineSpanBatch(cluster: "c", node: "n1", spans: [span])], to: &bytes)
         _ = try JSONValue(decoding: bytes)
         let text = String(decoding: bytes, as: UTF8.self)
         let ids = #"{"traceId":"0af7651916cd43dd8448eb211c80319c","spanId":"00000000000000b7","#

@@ -69,7 +69,7 @@ final class SpanExporter: MeteredSpanSink, @unchecked Sendable {
         var log: LogWriter
         var events = ExportLog()
         var backoff = ExportBackoff(seed: .random(in: 0 ... .max))
-        var body = IOBuffer()
+        var body: [UInt8] = []
         /// The spans that found the collector unavailable after the exporter began to stop.
         var unsent = 0
 
@@ -90,11 +90,11 @@ final class SpanExporter: MeteredSpanSink, @unchecked Sendable {
         private mutating func export(_ node: String) {
             let batches = exporter.lock.withLock { exporter.queues[node]?.takeRequest() } ?? []
             let spans = batches.reduce(0) { $0 + $1.count }
-            body.removeAll()
+            body.removeAll(keepingCapacity: true)
             exporter.encoder.encode(batches, to: &body)
             let start = SystemClock.instant()
             while true {
-                let result = exporter.client.post(UnsafeRawBufferPointer(body.readable))
+                let result = body.withUnsafeBytes(exporter.client.post)
                 let now = SystemClock.instant()
                 let next = backoff.next(after: result, elapsed: now - start)
                 let willRetry = next.retries && !isStopping
