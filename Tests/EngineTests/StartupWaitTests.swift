@@ -23,7 +23,7 @@ struct StartupWaitTests {
         #expect(cluster.client.call("INCR", "visits") == "")
         for peer in peers {
             #expect(isHolding)
-            test.node.handle(.linkUp(peer, protocolVersion: 8), at: test.now)
+            test.node.handle(.linkUp(peer), at: test.now)
         }
         #expect(cluster.call([]).reply == ":1\r\n")
     }

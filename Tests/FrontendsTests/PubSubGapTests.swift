@@ -145,7 +145,7 @@ struct PubSubGapTests {
         announcePeers(to: test, liveness: .alive) { _ in 1 }
         test.node.holdRequestsWhileConnecting()
         publish("first")
-        test.node.handle(.linkUp(peer, protocolVersion: 1), at: test.now)
+        test.node.handle(.linkUp(peer), at: test.now)
         cluster.run(for: .milliseconds(1200))
         #expect(cluster.client.proceed().hasSuffix("first\r\n") && !cluster.client.isClosed)
     }

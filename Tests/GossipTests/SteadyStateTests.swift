@@ -94,17 +94,6 @@ struct SteadyStateTests {
         #expect(network.effects[0]?.contains(expected) == false)
     }
 
-    @Test("view digests are equal exactly when nodes see the same members")
-    func viewDigest() {
-        var network = TestNetwork(seed: 2)
-        network.form(4)
-        let digests = Set((0..<4).compactMap { network.nodes[$0]?.viewDigest })
-        #expect(digests.count == 1)
-        network.crash(3)
-        network.run(for: .seconds(20))
-        #expect(digests.contains(network.nodes[0]?.viewDigest ?? 0) == false)
-    }
-
     @Test("the same seed gives the same trace, and a different seed a different one", .long)
     func determinism() {
         func trace(_ seed: UInt64) -> UInt64 {

@@ -182,7 +182,7 @@ package final class Node {
         case .decryptionFailed(let datagram, let address):
             gossipFilter.handleDecryptionFailure(datagram, from: address, context)
         case .keyring(let event): keyring.handleKeyring(event, context)
-        case .linkUp(let peer, let version): linkUp(peer, protocolVersion: version)
+        case .linkUp(let peer): if context.linkUp(peer) { callComponents(.linkUp(peer)) }
         case .linkDown(let peer): linkDown(peer)
         case .searched(let report): greps.handleSearched(report, context, replica)
         case .matched(let reports): journalService.record(reports, context, replica)
@@ -513,10 +513,6 @@ extension Node {
 
 /// Connections that open and close.
 extension Node {
-    func linkUp(_ peer: NodeID, protocolVersion version: UInt16) {
-        if context.linkUp(peer, protocolVersion: version) { callComponents(.linkUp(peer)) }
-    }
-
     /// Restarts anti-entropy and hinted handoff for a peer that was considered dead and is alive
     /// again on the same connection. It was paused or partitioned, and has missed writes just as
     /// after a disconnect.

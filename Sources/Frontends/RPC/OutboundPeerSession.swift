@@ -51,6 +51,6 @@ package struct OutboundPeerSession {
             return
         }
         state = .up
-        node.handle(.linkUp(peer, protocolVersion: welcome.protocolVersion), at: node.now)
+        node.handle(.linkUp(peer), at: node.now)
     }
 }

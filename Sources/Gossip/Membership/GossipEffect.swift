@@ -68,8 +68,6 @@ package struct MemberSnapshot: Hashable, Sendable {
     package var metadata: MemberMetadata
     /// The version of `metadata`; 0 until the member's metadata has been received.
     package var metadataVersion: UInt64
-    /// When the member last acked one of this node's probes directly.
-    package var lastSeen: Instant?
     /// The number of nodes that failed to reach the member; 0 unless it is suspect.
     package var accusers: Int
     /// The smoothed round-trip time from ping to ack; nil before the first ack.

@@ -10,8 +10,6 @@ struct MemberRecord: Sendable {
     var suspicion: Suspicion?
     /// When the member's liveness last changed.
     var since: Instant
-    /// When the member last acked a probe directly.
-    var lastSeen: Instant?
     /// The smoothed round-trip time from ping to ack.
     var roundTrip: Duration?
     /// The source address of the last direct ack. Only this address may be sent replies that are

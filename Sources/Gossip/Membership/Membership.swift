@@ -301,22 +301,12 @@ package struct Membership: Sendable {
 
     package var suspectCount: Int { table.liveCount - table.aliveCount }
 
-    /// A hash of the ids of the live members, independent of their incarnations. Nodes compare it
-    /// during cluster formation to check that they see the same members (rule P5).
-    package var viewDigest: UInt64 {
-        table.peers.reduce(0) { sum, peer in
-            guard peer.liveness.isLive else { return sum }
-            return sum
-                &+ FastHash.fold(peer.id.high ^ 0x9e37_79b9_7f4a_7c15, peer.id.low ^ 0x2545_f491)
-        }
-    }
-
     private func view(_ peer: MemberRecord) -> MemberSnapshot {
         MemberSnapshot(
             id: peer.id, name: peer.name, address: peer.address,
             bootEpoch: peer.state.bootEpoch, incarnation: peer.state.incarnation,
             liveness: peer.liveness, since: peer.since, metadata: peer.versionedMetadata.metadata,
-            metadataVersion: peer.versionedMetadata.version, lastSeen: peer.lastSeen,
+            metadataVersion: peer.versionedMetadata.version,
             accusers: peer.suspicion?.accusers.count ?? 0, roundTrip: peer.roundTrip,
             isSelf: peer.id == id)
     }
@@ -645,7 +635,6 @@ package struct Membership: Sendable {
             let index = table.index(of: origin.id)
         else { return }
         table.update(index) {
-            $0.lastSeen = now
             $0.verifiedAddress = origin.address
             $0.recordRoundTrip(now - probe.sent)
         }
@@ -903,13 +892,13 @@ package struct Membership: Sendable {
     /// Handles one raw datagram from the socket. Safe for arbitrary input: malformed bytes are
     /// counted and rejected.
     package mutating func receive(
-        _ bytes: ArraySlice<UInt8>, from source: GrepvineAddress, now: Instant,
+        _ bytes: [UInt8], from source: GrepvineAddress, now: Instant,
         into effects: inout [GossipEffect]
     ) {
         defer { flush(into: &effects) }
         guard hasStarted else { return }
         compensateForPause(now: now)
-        switch envelope.unwrap(bytes) {
+        switch envelope.unwrap(bytes[...]) {
         case .heartbeat(let heartbeat):
             receive(heartbeat, size: bytes.count, from: source, now: now)
         case .body(let body):
@@ -925,13 +914,6 @@ package struct Membership: Sendable {
             rejectOtherCluster(name, body, size: bytes.count, from: source)
         }
         schedule(now: now)
-    }
-
-    package mutating func receive(
-        _ bytes: [UInt8], from source: GrepvineAddress, now: Instant,
-        into effects: inout [GossipEffect]
-    ) {
-        receive(bytes[...], from: source, now: now, into: &effects)
     }
 
     /// Reports a datagram from another cluster and sends a rejection so that the sender can log it
@@ -1379,10 +1361,8 @@ extension Membership {
     private mutating func handleStreamAck(
         _ nonce: UInt64, _ healthy: Bool, from peer: NodeID, now: Instant
     ) {
-        guard probing.probe(nonce)?.target == peer, let index = table.index(of: peer)
-        else { return }
+        guard probing.probe(nonce)?.target == peer, table.index(of: peer) != nil else { return }
         statistics.streamAcks += 1
-        table.update(index) { $0.lastSeen = now }
         completeProbe(nonce, isHealthy: healthy)
     }
 

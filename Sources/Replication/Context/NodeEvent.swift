@@ -16,7 +16,7 @@ package enum NodeEvent {
     case keyring(KeyVaultResult)
     /// The connection to a peer is established (`linkUp`), or has broken or failed to connect
     /// (`linkDown`).
-    case linkUp(NodeID, protocolVersion: UInt16 = ProtocolVersion.supported.upperBound)
+    case linkUp(NodeID)
     case linkDown(NodeID)
     /// A batch of results from the search thread.
     case searched(SearchResultBatch)

@@ -98,14 +98,13 @@ extension NodeContext {
     }
 
     /// Marks a peer as connected. Returns false if it is unknown or was connected already.
-    package func linkUp(_ peer: NodeID, protocolVersion version: UInt16) -> Bool {
+    package func linkUp(_ peer: NodeID) -> Bool {
         guard let index = peers.position(of: peer), !peers.all[index].isConnected
         else {
             return false
         }
         peers.all[index].isConnected = true
         peers.all[index].connectedAt = now.instant
-        peers.all[index].protocolVersion = version
         peers.all[index].isDialingBack = false
         peers.all[index].health = PeerHealth()
         log(.debug, "link-up", ["peer": .text(peers.all[index].name)])

@@ -97,8 +97,6 @@ package struct PeerState {
     package internal(set) var isDialingBack = false
     /// The highest boot epoch seen for the peer, in a handshake or through gossip.
     fileprivate(set) var bootEpoch: UInt64 = 0
-    /// The protocol version negotiated with the peer.
-    var protocolVersion = ProtocolVersion.supported.upperBound
     /// Whether this node has a zone and the peer is not in it.
     package var isInOtherZone = false
     /// Whether the peer has last reported that it is far from every majority.

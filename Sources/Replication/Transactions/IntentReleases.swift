@@ -13,8 +13,6 @@ struct IntentReleases {
 
     private var attempts: [Attempt] = []
 
-    var isEmpty: Bool { attempts.isEmpty }
-
     /// Releases the first intents of an attempt, and keeps the others for `advance`.
     mutating func begin(
         _ attempt: Attempt, _ commitIDs: inout CommitIDPool,

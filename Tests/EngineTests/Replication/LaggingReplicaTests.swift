@@ -24,9 +24,8 @@ struct LaggingReplicaTests {
         Int]
     {
         cluster.isolated = []
-        let version = ProtocolVersion.supported.upperBound
         cluster.nodes[index].node.handle(
-            .linkUp(Self.third, protocolVersion: version), at: cluster.nodes[index].now)
+            .linkUp(Self.third), at: cluster.nodes[index].now)
         return cluster.exchange()
     }
 

@@ -113,7 +113,7 @@ struct MemberSettingsTests {
             state: MemberState(bootEpoch: 1, incarnation: 0, liveness: .alive))
         test.node.context.updateGossip { $0.restoreMembers([first], now: $1) }
         test.node.context.updatePeers()
-        test.node.handle(.linkUp(peer, protocolVersion: 8), at: test.now)
+        test.node.handle(.linkUp(peer), at: test.now)
         #expect(!isAccepted(boot: 3, at: "b"))
         #expect(isAccepted(boot: 2, at: "a"))
         test.node.handle(.linkDown(peer), at: test.now)

@@ -35,9 +35,8 @@ struct ReplicaLagTests {
             #expect(lag(cluster) == ["n2": 0, "n3": seconds])
         }
         cluster.isolated = []
-        let version = ProtocolVersion.supported.upperBound
         for test in cluster.nodes.prefix(2) {
-            test.node.handle(.linkUp(Self.third, protocolVersion: version), at: test.now)
+            test.node.handle(.linkUp(Self.third), at: test.now)
         }
         cluster.run(for: .seconds(3))
         #expect(cluster.value(of: "first", at: 2) == "v")

@@ -169,7 +169,7 @@ extension GossipSimulator {
     func haveConverged(_ indices: [Int]) -> Bool {
         indices.allSatisfy { index in
             nodes[index]?.liveCount == indices.count && nodes[index]?.suspectCount == 0
-        } && Set(indices.map { nodes[$0]?.viewDigest }).count == 1
+        } && Set(indices.map { nodes[$0]?.members.filter(\.liveness.isLive).map(\.id) }).count == 1
     }
 
     func drive(

@@ -21,7 +21,7 @@ struct BackgroundSpanTests {
         let (first, third) = (test.nodes[0], test.nodes[2].node.id)
         first.node.handle(.linkDown(third), at: first.now)
         _ = test.cluster.call((0..<300).map { ["SET", "k\($0)", "v"] })
-        first.node.handle(.linkUp(third, protocolVersion: 8), at: first.now)
+        first.node.handle(.linkUp(third), at: first.now)
         _ = test.cluster.exchange()
         let spans = test.takeSpans()
         let root = try #require(spans.named("hint replay").first)
