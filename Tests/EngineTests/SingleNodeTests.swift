@@ -88,7 +88,6 @@ struct SingleNodeTests {
             #expect(error.rejection.failure.message.contains("apples"))
             #expect(error.rejection.failure.message.contains(hello.cluster))
         }
-        #expect(test.metrics.handshakesRejected == 4)
         let accepted = [
             HandshakeHello(role: .client, cluster: "", name: "tool"),
             HandshakeHello(role: .node, cluster: "apples", node: other, name: "n2"),

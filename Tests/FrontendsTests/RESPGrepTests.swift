@@ -229,7 +229,6 @@ struct RESPGrepTests {
         #expect(lines.count + (rest?.count ?? 0) == 24_000)
         let keys = (lines + (rest ?? [])).compactMap { $0.elements?.first?.text }
         #expect(keys == keys.sorted())
-        #expect(test.metrics.grep.repliesTruncated == 1)
         #expect(test.cancelledSearches == 1)
         // The reply buffer is available again for the next command.
         #expect(try client.value("GREP needle").elements?.first?.elements?.count == lines.count)
@@ -257,6 +256,6 @@ struct RESPGrepTests {
             pages += 1
         } while !cursor.isEmpty && pages < 10
         #expect(found == ["a:1"] + (1...300_000).map { "big:\($0)" } + ["c:1"])
-        #expect(pages == 3 && test.metrics.grep.repliesTruncated == 2)
+        #expect(pages == 3)
     }
 }

@@ -66,7 +66,7 @@ struct HealingTests {
         network.heal()
         #expect(network.run(until: .seconds(30)) { $0.agree(all) } != nil)
         // No refutation was needed: a member that was never heard from is not gossiped as dead.
-        #expect(all.allSatisfy { network.nodes[$0]?.statistics.refutations == 0 })
+        #expect(all.allSatisfy { network.nodes[$0]?.member(TestNetwork.id($0))?.incarnation == 0 })
     }
 
     @Test("the cluster uses the highest protocol version that all live members support")
@@ -103,7 +103,7 @@ struct HealingTests {
             update(9, 1, GossipLimit.maxIncarnationJump + 1), update(9, GossipLimit.maxCounter, 0),
         ]
         network.deliverUpdates(0, updates, from: 1)
-        #expect(network.nodes[0]?.statistics.implausible == updates.count)
+        #expect(network.implausibleUpdates(at: 0) == updates.count)
         #expect(network.agree([0, 1, 2]))
         #expect(
             network.effects[0]?.contains { if case .bootEpochBehind = $0 { true } else { false } }

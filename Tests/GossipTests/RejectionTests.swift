@@ -26,7 +26,7 @@ struct RejectionTests {
         #expect(network.nodes[0]?.statistics.wrongCluster ?? 0 > 0)
     }
 
-    @Test("an excessive incarnation jump, for a peer or the local node, is dropped and counted")
+    @Test("an excessive incarnation jump, for a peer or the local node, is dropped and reported")
     func implausible() {
         var network = TestNetwork(seed: 2)
         network.form(3)
@@ -39,7 +39,7 @@ struct RejectionTests {
             network.deliverUpdates(0, [update], from: 2)
             #expect(network.liveness(of: subject, at: 0) == .alive)
         }
-        #expect(network.nodes[0]?.statistics.implausible == 2)
+        #expect(network.implausibleUpdates(at: 0) == 2)
         #expect(network.nodes[0]?.member(TestNetwork.id(0))?.incarnation == 0)
     }
 
@@ -55,7 +55,6 @@ struct RejectionTests {
             accusers: [TestNetwork.id(2)])
         network.deliverUpdates(0, [update], from: 2)
         #expect(network.nodes[0]?.member(TestNetwork.id(0))?.incarnation == claimed + 1)
-        #expect(network.nodes[0]?.statistics.refutations == 1)
     }
 
     @Test("a full member table evicts dead members but never live ones")

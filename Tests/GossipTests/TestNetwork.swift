@@ -201,6 +201,13 @@ extension TestNetwork {
         }
     }
 
+    /// The number of updates that a node has rejected as implausible.
+    func implausibleUpdates(at index: Int) -> Int {
+        effects[index, default: []].count {
+            if case .rejected(.implausible) = $0 { true } else { false }
+        }
+    }
+
     func liveness(of subject: Int, at index: Int) -> GrepvineMember.Liveness? {
         nodes[index]?.member(Self.id(subject))?.liveness
     }

@@ -90,7 +90,6 @@ final class EncryptedGossipNode {
     func count(of rejection: DatagramRejection) -> UInt64 {
         test.node.gossipFilter.count(of: rejection)
     }
-    var decrypted: UInt64 { test.node.gossipFilter.decrypted }
     var received: Int { test.node.gossip.statistics.received.total.packets }
 }
 

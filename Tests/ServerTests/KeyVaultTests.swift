@@ -39,7 +39,7 @@ struct KeyVaultTests {
         #expect(node.vault.ring.keys == [EncryptedGossipNode.key(1).id, second])
         node.receive(GossipSender(key: 1).ping)
         node.receive(GossipSender(key: 2, nonce: 9000).ping)
-        #expect(node.decrypted == 2)
+        #expect(node.received == 2)
         send(Self.encryptedChange(.use(second), on: node))
         #expect(node.vault.ring.primary == second)
         send(Self.encryptedChange(.remove(EncryptedGossipNode.key(1).id), on: node))

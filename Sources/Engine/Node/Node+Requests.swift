@@ -691,7 +691,6 @@ extension Node {
     func distributeChanges() {
         guard replica.store.keyChanges.hasBatch else { return }
         let batch = replica.keyChanges.take()
-        context.metrics.tracking.droppedChanges += UInt64(batch.droppedCount)
         pubSub.collect(batch, context, replica)
         if batch.hasFlush { tracker.invalidateAll() }
         holders.apply(batch, context, replica)

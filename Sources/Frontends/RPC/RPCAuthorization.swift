@@ -27,7 +27,6 @@ struct RPCAuthorization {
             let isOpen = origin.certificate == nil && !node.configuration.requiresNodeCertificates
             if isOpen || origin.certificate == .node { return .accepted }
             let reason = "only the holder of a node's certificate may connect as a member"
-            node.context.metrics.handshakesRejected += 1
             node.context.warn(
                 "member-not-authenticated",
                 ["address": .text(origin.address), "reason": .text(reason)])

@@ -957,11 +957,10 @@ extension RedisConnection {
         _ batch: GrepBatch, _ number: UInt64, node: Node, output: inout IOBuffer
     ) {
         guard case .grep(let grep) = queue.waiting(number)?.format else { return }
-        let (before, wasTruncated) = (grep.size, grep.isTruncated)
+        let before = grep.size
         let hasCapacity = grep.add(
             batch.hits, capacity: Self.maxGrepBytes - grepBytes, isOnlyBuffer: grepBytes == before)
         grepBytes += grep.size - before
-        if grep.isTruncated, !wasTruncated { node.context.metrics.grep.repliesTruncated += 1 }
         if let summary = batch.summary {
             grepBytes -= grep.size
             grep.finish(summary, capacity: Self.maxGrepBytes - grepBytes, now: node.now.instant) {

@@ -81,14 +81,10 @@ package struct GossipStatistics: Hashable, Sendable {
     package var received = GossipTraffic()
     package var undecodable = 0
     package var wrongCluster = 0
-    /// Updates rejected for an implausible incarnation or boot epoch.
-    package var implausible = 0
     package var failedProbes = 0
     package var streamAcks = 0
     /// Times that a member became suspect in this node's view.
     package var suspicions = 0
-    package var refutations = 0
-    package var pulls = 0
     package var syncedUpdates = 0
     /// Wake-ups so late that this process must have been paused.
     package var pauses = 0

@@ -813,7 +813,6 @@ package struct Membership: Sendable {
     }
 
     private mutating func rejectImplausible(_ update: MembershipUpdate, from origin: PacketOrigin) {
-        statistics.implausible += 1
         pending.append(
             .rejected(
                 .implausible(
@@ -884,7 +883,6 @@ package struct Membership: Sendable {
     /// while this node cannot serve connections (rule S4).
     private mutating func refute(_ incarnation: UInt64) {
         guard isHealthy else { return }
-        statistics.refutations += 1
         updateSelf { $0.state.incarnation = max($0.state.incarnation, incarnation) + 1 }
         disseminate(id, .state)
     }
@@ -1233,7 +1231,6 @@ extension Membership {
         let pull = MemberTablePullTracker.Pull(
             nonce: random.next(), seed: seed, isIntroduction: isIntroduction)
         pulls.add(pull)
-        statistics.pulls += 1
         let message = GossipMessage.pull(nonce: pull.nonce, after: cursor)
         var own = PacketSection(capacity: .max)
         own.add { localMember.makeUpdate(withMetadata: true).encode(into: &$0) }

@@ -921,7 +921,6 @@ extension GrepCoordinator {
     private mutating func recordMetrics(_ report: SearchResultBatch, _ context: NodeContext) {
         guard report.state.isFinal || report.isCancelled else { return }
         if report.isCancelled { context.metrics.grep.searchesCancelled += 1 }
-        if report.state == .byteLimitReached { context.metrics.grep.searchesOutOfBytes += 1 }
         guard !report.isShared else {
             context.metrics.grep.searchesShared += 1
             return

@@ -50,7 +50,6 @@ package enum DatagramRejection: String, CaseIterable, Sendable {
 /// datagrams.
 package struct GossipFilter: Sendable {
     private let encryption: NodeGossipEncryption
-    package private(set) var decrypted: UInt64 = 0
     /// Number of notices received from peers that reject this node's datagrams.
     package private(set) var notices: UInt64 = 0
     private var rejectionCounts = [UInt64](repeating: 0, count: DatagramRejection.allCases.count)
@@ -97,7 +96,6 @@ package struct GossipFilter: Sendable {
         case .previousBoot:
             guard case .pull = datagram.message else { return .previousBoot }
         }
-        decrypted += 1
         return nil
     }
 

@@ -163,7 +163,6 @@ extension NodeContext {
         _ hello: HandshakeHello, from address: String, isPersistent: Bool
     ) -> Result<HandshakeWelcome, HandshakeError> {
         if let rejection = rejection(of: hello) {
-            metrics.handshakesRejected += 1
             if hello.role == .node, hello.cluster == configuration.cluster,
                 rejection.failure.code == .wrongCluster
             {

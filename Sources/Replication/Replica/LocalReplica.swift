@@ -267,14 +267,15 @@ extension LocalReplica {
         horizons.raise(partition, to: limit)
     }
 
-    /// Purges the tombstones with timestamps up to `limit` and returns their number; nil if this
+    /// Purges the tombstones with timestamps up to `limit`. Returns false instead if this
     /// replica did not take part in the tombstone GC round in which the owners agreed on `limit`.
-    func purge(_ partition: Partition, upTo limit: HybridTimestamp) -> Int? {
-        horizons.markStable(partition, upTo: limit)
-            ? removeTombstones(of: partition, upTo: limit) : nil
+    func purge(_ partition: Partition, upTo limit: HybridTimestamp) -> Bool {
+        guard horizons.markStable(partition, upTo: limit) else { return false }
+        removeTombstones(of: partition, upTo: limit)
+        return true
     }
 
-    private func removeTombstones(of partition: Partition, upTo limit: HybridTimestamp) -> Int {
+    private func removeTombstones(of partition: Partition, upTo limit: HybridTimestamp) {
         let horizon = horizons[partition]
         invariant(
             limit <= horizon.stable, rule: "T1",
@@ -282,7 +283,7 @@ extension LocalReplica {
         invariant(
             horizon.stable <= horizon.limit, rule: "T2",
             "writes below the stable point of \(partition) are accepted")
-        return store.purge(partition, behind: limit)
+        _ = store.purge(partition, behind: limit)
     }
 
     /// Sets a partition's purge horizon as if it were read from a checkpoint. No record changes.
@@ -597,7 +598,7 @@ extension LocalReplica {
 // Planted bugs, which break the invariants so that the simulator can show that it finds them.
 extension LocalReplica {
     func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridTimestamp) {
-        _ = removeTombstones(of: partition, upTo: limit)
+        removeTombstones(of: partition, upTo: limit)
     }
 
     func removeWithoutTombstone(_ record: Record, _ hash: KeyHash) {
@@ -817,10 +818,7 @@ extension LocalReplica {
     package func completePurgeRound(
         _ partition: Partition, upTo limit: HybridTimestamp, _ context: NodeContext
     ) {
-        guard context.isOwner(of: partition), let purged = purge(partition, upTo: limit) else {
-            return
-        }
-        context.metrics.tombstoneGC.purged += UInt64(purged)
+        if context.isOwner(of: partition) { _ = purge(partition, upTo: limit) }
     }
 
     func adoptHorizon(_ horizons: HorizonList, _ context: NodeContext) {
@@ -845,10 +843,7 @@ extension LocalReplica {
         else { return false }
         raiseHorizon(of: partition, to: horizon.limit)
         guard horizon.stable > horizons[partition].stable else { return false }
-        if let purged = purge(partition, upTo: horizon.stable) {
-            context.metrics.tombstoneGC.purged += UInt64(purged)
-            return false
-        }
+        if purge(partition, upTo: horizon.stable) { return false }
         if store.keyChanges.journal != nil { context.emit(.journalBypassed(partition)) }
         let isInSync = state(of: partition, context).countsForQuorum
         // An in-sync replica must recover even if it had no records to drop, because it may lack

@@ -27,7 +27,6 @@ extension LocalReplica {
         _ context: NodeContext
     ) -> Bool {
         guard horizons.admits(record.clock, of: record.partition, from: sender) else {
-            context.metrics.tombstoneGC.rejectedCopies += 1
             return false
         }
         // A timestamp too far ahead is skipped until the local clock approaches it (rule V3).

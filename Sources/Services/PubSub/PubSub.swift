@@ -429,7 +429,6 @@ extension PubSub {
             }
         }
         guard keyEvents.takeLoss() else { return }
-        context.metrics.tracking.droppedChanges += 1
         if isWantedByPeer(context) { publications.countKeyEventLoss() }
         disconnectSubscribers(after: .keyEvents, context)
     }

@@ -69,7 +69,6 @@ package struct KeyTracker {
     private var allCurrentAt = Instant.start
     /// The clients that may have something to receive.
     private var ready: Set<UInt64> = []
-    private var brokenStreams: UInt64 = 0
     /// The notices that `BlockedClients` has yet to take.
     package private(set) var wakeUps: [WakeUp] = []
     /// When the next heartbeat is due while only blocked clients need them.
@@ -320,7 +319,7 @@ extension KeyTracker {
     ) {
         let owner = envelope.sender
         let receipt = owners.receive(message, from: owner)
-        if receipt == .broken { (brokenStreams, hasOutput) = (brokenStreams + 1, true) }
+        if receipt == .broken { context.metrics.tracking.brokenStreams += 1 }
         guard receipt == .accepted || receipt == .acceptedAfterGap else { return }
         if receipt == .acceptedAfterGap || message.isIncomplete {
             for session in broadcastClients { dropAll(of: session) }
@@ -426,8 +425,7 @@ extension KeyTracker {
         for session in ready.sorted() where clients[session]?.hasPending == true {
             deliver(to: session, context)
         }
-        context.metrics.tracking.brokenStreams += brokenStreams
-        (ready, brokenStreams, hasOutput) = ([], 0, false)
+        (ready, hasOutput) = ([], false)
     }
 
     private mutating func expireKeys(at now: GrepvineTime) {
@@ -461,10 +459,7 @@ extension KeyTracker {
             }
             if let time = confirmedAt?(partition) { currentAt[index] = max(currentAt[index], time) }
             if currentAt[index] < limit {
-                for key in table.keys(in: partition) {
-                    context.metrics.tracking.unconfirmedKeys += 1
-                    invalidate(key, cause: .zero)
-                }
+                for key in table.keys(in: partition) { invalidate(key, cause: .zero) }
                 (currentAt[index], hasUnconfirmed) = (now, true)
             }
             if !table.isEmpty(partition) { allCurrentAt = min(allCurrentAt, currentAt[index]) }

@@ -46,7 +46,6 @@ struct GrepBudgetTests {
         #expect((5..<45).contains(result.hits.count), "\(result.hits.count)")
         #expect(result.hits.allSatisfy { $0.matchingLines == 600 })
         #expect(result.hits.map(\.key) == result.hits.map(\.key).sorted())
-        #expect(test.metrics.grep.searchesOutOfBytes == 1)
         #expect(test.metrics.grep.incomplete == [0, 0, 1, 0, 0, 0, 0])
     }
 

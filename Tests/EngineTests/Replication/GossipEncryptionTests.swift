@@ -87,10 +87,10 @@ struct GossipEncryptionTests {
             bad[index] ^= 0x40
             node.receive(bad)
         }
-        #expect(node.decrypted == 0)
+        #expect(node.received == 0)
         #expect(node.test.node.gossip.members.count == 1)
         node.receive(good)
-        #expect(node.decrypted == 1)
+        #expect(node.received == 1)
     }
 
     @Test("a replayed datagram is counted and dropped (S6)")
@@ -99,11 +99,10 @@ struct GossipEncryptionTests {
         let sender = GossipSender()
         let pings = (0..<20).map { _ in sender.ping }
         for ping in pings.reversed() { node.receive(ping) }
-        #expect(node.decrypted == 20)
-        for ping in pings { node.receive(ping) }
-        #expect(node.decrypted == 20)
-        #expect(node.count(of: .replayed) == 20)
         #expect(node.received == 20)
+        for ping in pings { node.receive(ping) }
+        #expect(node.received == 20)
+        #expect(node.count(of: .replayed) == 20)
     }
 
     @Test("only a membership pull is accepted from a previous boot (S1)")
@@ -114,10 +113,10 @@ struct GossipEncryptionTests {
         sender.bootEpoch = 40
         node.receive(sender.ping)
         #expect(node.count(of: .previousBoot) == 1)
-        #expect(node.decrypted == 1)
+        #expect(node.received == 1)
         _ = node.takeSent()
         node.receive(sender.encrypted(.pull(nonce: 3, after: nil), padding: 900))
-        #expect(node.decrypted == 2)
+        #expect(node.received == 2)
         #expect(node.takeSent().count == 1)
     }
 
@@ -131,7 +130,7 @@ struct GossipEncryptionTests {
         sender.bootEpoch = epoch
         node.receive(sender.ping)
         #expect(node.count(of: .previousBoot) == 0)
-        #expect(node.decrypted == 2)
+        #expect(node.received == 2)
     }
 
     @Test("an unknown sender never receives more bytes than it sent (S6)")

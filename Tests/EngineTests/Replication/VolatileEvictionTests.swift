@@ -116,7 +116,9 @@ struct VolatileEvictionTests {
         }
         displace(in: cluster)
         for test in cluster.nodes {
-            let purged = test.node.replica.purge(partition, upTo: limit)
+            let before = test.node.store.recordCount
+            #expect(test.node.replica.purge(partition, upTo: limit))
+            let purged = before - test.node.store.recordCount
             let isEvicted = test.node.store.find(GrepvineKey("key"))?.isTombstone
             let rejections = test.node.context.metrics.tombstoneGC.rejectedWrites
             #expect(purged == 0 && isEvicted == true && rejections == 0)

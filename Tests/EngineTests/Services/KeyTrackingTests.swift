@@ -118,7 +118,7 @@ struct KeyTrackingTests {
         client.wait(.milliseconds(800))
         #expect(client.invalidated == [] && client.currentAt <= cut)
         client.wait(.milliseconds(400))
-        #expect(client.invalidated == ["k"] && client.metrics.unconfirmedKeys == 1)
+        #expect(client.invalidated == ["k"])
     }
 
     @Test("an invalidation that was lost is repeated before its key is confirmed (I3)")
@@ -212,7 +212,9 @@ struct KeyTrackingTests {
         let subscriber = TestRedisClient(test, id: 4)
         _ = subscriber.call("PSUBSCRIBE", "__keyevent*")
         #expect(client.run("DBSIZE") + client.run("FLUSHALL") == ":11000\r\n+OK\r\n")
-        #expect(test.metrics.tracking.droppedChanges == 0)
+        // A subscriber that has missed a notification is disconnected at the next tick.
+        test.advance(.milliseconds(200))
+        #expect(test.node.pubSub.subscriptions.patternCount == 1)
     }
 
     @Test("a poll with another sequence number than the latest drops all keys")

@@ -13,14 +13,12 @@ package struct GrepMetrics: Sendable {
     package var unconfirmedHits: UInt64 = 0
     package var supersededHits: UInt64 = 0
     package var replans: UInt64 = 0
-    package var repliesTruncated: UInt64 = 0
     package var hedges: UInt64 = 0
     package var hedgesWon: UInt64 = 0
     package var searches: UInt64 = 0
     package var searchesShared: UInt64 = 0
     package var searchesRejected: UInt64 = 0
     package var searchesCancelled: UInt64 = 0
-    package var searchesOutOfBytes: UInt64 = 0
     package var searchedBytes: UInt64 = 0
     package var skippedBytes: UInt64 = 0
     package var indexedBytes: UInt64 = 0

@@ -117,7 +117,6 @@ package struct NodeMetrics: Sendable {
     package var connectionsRejected: UInt64 = 0
     package var connectionsDisconnected: UInt64 = 0
     package var evictedClients: UInt64 = 0
-    package var handshakesRejected: UInt64 = 0
     package var process = ProcessMetrics()
 
     package init() {}

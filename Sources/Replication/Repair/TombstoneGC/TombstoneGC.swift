@@ -353,7 +353,6 @@ extension TombstoneGC {
         _ round: Round, _ partition: Partition, _ context: NodeContext,
         _ replica: LocalReplica
     ) {
-        context.metrics.tombstoneGC.completedRounds += 1
         invariant(
             round.waiting.isEmpty && !round.differs, rule: "T3",
             "the owners of \(partition) have not agreed on their records")

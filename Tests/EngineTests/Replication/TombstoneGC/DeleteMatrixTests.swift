@@ -82,7 +82,6 @@ struct DeleteMatrixTests {
         #expect(owner.record == cell.record(of: winner))
         #expect(merged?.isComplete == cell.pair.admitsCopy)
         #expect(merged?.accepted == (winner == .theirs ? 1 : 0))
-        #expect(owner.test.metrics.tombstoneGC.rejectedCopies == (cell.pair.admitsCopy ? 0 : 1))
     }
 
     @Test("a delayed write below the purge horizon is rejected (T2)", arguments: DeleteCell.all)

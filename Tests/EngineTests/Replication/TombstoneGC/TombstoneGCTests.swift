@@ -34,11 +34,9 @@ struct TombstoneGCTests {
         test.advance(.seconds(200))
         #expect(tombstones == 0)
         #expect(metric("tombstones") == "0")
-        #expect(test.metrics.tombstoneGC.purged == 40)
         #expect(metric("tombstone_gc_lag_seconds") == "0")
-        #expect(
-            test.metrics.tombstoneGC.completedRounds > 0
-                && test.metrics.tombstoneGC.abandonedRounds == 0)
+        #expect(test.node.replica.horizons[Partition(of: "k7")].stable.rawValue > 0)
+        #expect(test.metrics.tombstoneGC.abandonedRounds == 0)
         #expect(try client.value("GET k7") == .null)
         #expect(try client.value("GET k70").text == "v")
         #expect(try client.value("DBSIZE") == .integer(60))
@@ -51,9 +49,9 @@ struct TombstoneGCTests {
     func expired() throws {
         let client = TestRedisClient(test)
         for key in 0..<10 { #expect(try client.value("SET k\(key) v PX 5000") == .simple("OK")) }
+        #expect(test.node.store.recordCount == 10)
         test.advance(.seconds(640))
         #expect(tombstones == 0)
-        #expect(test.metrics.tombstoneGC.purged == 10)
         #expect(test.node.store.statistics.liveBytes == 0)
     }
 
@@ -64,9 +62,9 @@ struct TombstoneGCTests {
         #expect(try client.value("SET k v") == .simple("OK"))
         #expect(try client.value("DEL k") == .integer(1))
         test.advance(.milliseconds(9900))
-        #expect(test.metrics.tombstoneGC.purged == 0)
+        #expect(test.node.store.statistics.tombstones == 1)
         test.advance(.milliseconds(400))
-        #expect(test.metrics.tombstoneGC.purged == 1)
+        #expect(test.node.store.statistics.tombstones == 0)
     }
 
     @Test("a single node purges its 1,024 partitions incrementally (T4)", .long)
@@ -77,16 +75,17 @@ struct TombstoneGCTests {
         }
         let client = TestRedisClient(test)
         for key in 0..<6000 { _ = client.call("DEL", "k\(key)") }
+        #expect(test.node.store.statistics.tombstones == 6000)
         test.advance(.seconds(10))
-        var maxPurged: UInt64 = 0
+        var maxPurged = 0
         for _ in 0..<100 where test.node.store.statistics.tombstones > 0 {
-            let purged = test.metrics.tombstoneGC.purged
+            let before = test.node.store.statistics.tombstones
             test.advance(.milliseconds(100))
-            maxPurged = max(maxPurged, test.metrics.tombstoneGC.purged - purged)
+            maxPurged = max(maxPurged, before - test.node.store.statistics.tombstones)
         }
         #expect(test.node.store.statistics.tombstones == 0)
-        #expect(test.metrics.tombstoneGC.purged == 6000)
-        #expect(test.metrics.tombstoneGC.completedRounds > 1000)
+        let purged = Partition.all.count { test.node.replica.horizons[$0].stable.rawValue > 0 }
+        #expect(purged > 1000)
         #expect(maxPurged > 0 && maxPurged < 1000)
     }
 
@@ -165,7 +164,7 @@ struct LostPurgeResultTests {
         let result = PurgeHorizon(limit: limits[1], stable: limits[0])
         owner.node.withReplica { _ = $0.adoptHorizon(result, of: partition, $1) }
         #expect(owner.metrics.tombstoneGC.partitionResets == 0)
-        #expect(owner.metrics.tombstoneGC.purged == 1)
+        #expect(owner.node.store.statistics.tombstones == 0)
         #expect(owner.node.store.keys(in: partition) == 1)
     }
 }

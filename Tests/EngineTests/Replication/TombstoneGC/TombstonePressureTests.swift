@@ -23,7 +23,7 @@ struct TombstonePressureTests {
             test.advance(.milliseconds(250))
         }
         #expect(test.metrics.overloaded == 0)
-        #expect(test.metrics.tombstoneGC.purged > 10_000)
+        #expect(test.node.store.recordCount < 8000, "of 18,000 keys")
     }
 
     @Test("capacity stays the same over repeated cycles of filling and deleting (T4)", .long)
