@@ -280,3 +280,10 @@ extension NodeContext {
         route(by: topology)
     }
 }
+
+extension Node {
+    /// Calls `body` with the replica and the context, and dispatches no events.
+    func withReplica<Value>(_ body: (LocalReplica, NodeContext) -> Value) -> Value {
+        body(replica, context)
+    }
+}

@@ -34,8 +34,10 @@ struct RemovalScenarioTests {
         }
         func denials(of version: GrepvineVersion, by machines: [Int]) -> Int {
             machines.count { machine in
-                scenario.node(machine) { $0.replica.deniesHaving(version, of: "k", $0.context) }
-                    == true
+                scenario.node(machine) {
+                    $0.replica.hasAccepted(version, on: "k", Partition(of: "k"), $0.context)
+                        == false
+                } == true
             }
         }
         let (old, survivors) = (version(), Array(scenario.owners.dropFirst()))

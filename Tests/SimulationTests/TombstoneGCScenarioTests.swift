@@ -197,7 +197,7 @@ extension KeyScenario {
 
     fileprivate func stablePoint(_ machine: Int) -> HybridTimestamp? {
         simulator.machines[machine].process.map {
-            $0.node.replica.stablePoint(of: Partition(of: "k"))
+            $0.node.replica.horizons[Partition(of: "k")].stable
         }
     }
 

@@ -45,11 +45,4 @@ extension Node {
         replica.advance(to: now, context)
         return context.now
     }
-
-    /// Converts the machine's clock readings to the cluster's wall time, without advancing the
-    /// node.
-    package func wall(at raw: MonotonicAndWallTime) -> GrepvineTime {
-        var time = context.time
-        return time.corrected(raw).wall
-    }
 }

@@ -197,13 +197,6 @@ extension Node {
             ? page.alternate : page
     }
 
-    /// Calls `body` with the replica and the context in a single access to the node.
-    func withReplica<Value>(
-        _ body: (LocalReplica, NodeContext) -> Value
-    ) -> Value {
-        body(replica, context)
-    }
-
     /// Reports that a checkpoint is on disk.
     package func checkpointWasWritten(_ sequence: UInt64) {
         replica.checkpointWasWritten(sequence, context)

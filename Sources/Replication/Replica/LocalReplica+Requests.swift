@@ -460,15 +460,6 @@ extension LocalReplica {
         promises.ballot(of: store.hash(of: key))
     }
 
-    /// Whether this replica would tell a coordinator that it never held this version of the key.
-    package func deniesHaving(
-        _ version: GrepvineVersion, of key: GrepvineKey, _ context: NodeContext
-    )
-        -> Bool
-    {
-        hasAccepted(version, on: key, Partition(of: key), context) == false
-    }
-
     /// The longest time that any owned partition has been waiting for a purge of its tombstones.
     package func purgeLag(_ context: NodeContext) -> Duration {
         var oldest = context.now.wall
@@ -477,16 +468,6 @@ extension LocalReplica {
             oldest = min(oldest, max(earliest, horizons[partition].stable).wall)
         }
         return context.now.wall - oldest
-    }
-
-    /// The timestamp up to which this replica rejects writes to the partition (rule T2).
-    package func purgeHorizon(of partition: Partition) -> HybridTimestamp {
-        horizons[partition].limit
-    }
-
-    /// The timestamp up to which all owners of the partition have agreed on its records (rule T4).
-    package func stablePoint(of partition: Partition) -> HybridTimestamp {
-        horizons[partition].stable
     }
 
     /// Whether `drainLog` has anything to write.

@@ -433,7 +433,7 @@ extension LocalReplica {
         context.readReports.send(context)
         requestRoom(context)
         compress(after: nil, context)
-        persistProgress(context)
+        persistence.appendProgress(to: &store, context)
         partitions.lease.update(context)
         checkIsolation(context)
         replyCache.expire(now: context.now.instant)
@@ -549,10 +549,6 @@ extension LocalReplica {
     package func drainLog(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
         persistence.appendChanges(of: &horizons, to: &store)
         store.drainUnpersisted(body)
-    }
-
-    package func persistProgress(_ context: NodeContext) {
-        persistence.appendProgress(to: &store, context)
     }
 
     /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
@@ -1033,7 +1029,7 @@ extension LocalReplica {
 
     /// Whether this replica stores or has stored the version; nil if its version history no longer
     /// covers it.
-    func hasAccepted(
+    package func hasAccepted(
         _ version: GrepvineVersion, on key: GrepvineKey, _ partition: Partition,
         _ context: NodeContext
     ) -> Bool? {
@@ -1175,7 +1171,7 @@ extension LocalReplica {
     func markAllBehind(_ context: NodeContext) {
         guard let topology = context.topology, topology.maxOwnersPerPartition > 1 else { return }
         for partition in topology.partitions(ownedBy: context.id) { markBehind(partition, context) }
-        partitions.compareSoon()
+        partitions.missed.compareSoon()
     }
 
     /// Marks a partition as behind if a majority of its owners has been unreachable for a second,
@@ -1219,7 +1215,7 @@ extension LocalReplica {
     ) {
         // No write is acknowledged without a sole owner, and no comparison could clear its mark.
         guard context.isOwner(of: partition), !context.isUnreplicated(partition) else { return }
-        partitions.markBehind(in: partition, before: context.now.instant + delay)
+        partitions.missed.markBehind(partition, before: context.now.instant + delay)
     }
 
     /// Records that this replica has everything that `owner` had in these partitions at `instant`.
@@ -1234,7 +1230,7 @@ extension LocalReplica {
         else { return }
         for partition in partitions {
             let needed = max(1, topology.maxStaleOwners(of: partition))
-            self.partitions.recordMatch(partition, with: owner, at: instant, needed: needed)
+            self.partitions.missed.recordMatch(partition, by: owner, at: instant, needed: needed)
         }
     }
 }

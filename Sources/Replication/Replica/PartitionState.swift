@@ -7,9 +7,7 @@ package enum PartitionState: Equatable {
     case notOwned
     /// The replica may have lost writes that it acknowledged, or cannot tell yet which of its
     /// records have expired. It stores writes, but counts towards no quorum (rule R5).
-    ///
-    /// With `hasMissedWrites` it will still be catching up when recovery ends.
-    case recovering(hasMissedWrites: Bool)
+    case recovering
     /// The replica has every write that it acknowledged and counts towards quorums. It may lack
     /// writes that other owners acknowledged, so a grep or SCAN prefers another owner (rule G2).
     case catchingUp
@@ -18,13 +16,7 @@ package enum PartitionState: Equatable {
 
     package var countsForQuorum: Bool { self == .inSync || self == .catchingUp }
 
-    var isRecovering: Bool {
-        if case .recovering = self { true } else { false }
-    }
-
-    package var hasMissedWrites: Bool {
-        self == .catchingUp || self == .recovering(hasMissedWrites: true)
-    }
+    var isRecovering: Bool { self == .recovering }
 }
 
 extension LocalReplica {

@@ -6,7 +6,7 @@ package import GrepvineDistCore
 package struct PartitionStates {
     /// Nil until the node has a topology.
     private var recovery: RecoveryTracker?
-    private var missed = MissedWriteTracker()
+    var missed = MissedWriteTracker()
     /// Records were loaded from disk, and the node has not verified its wall clock yet.
     private(set) var waitsForTime = false
     package var lease = MembershipLease()
@@ -16,11 +16,8 @@ package struct PartitionStates {
     var recoveredAt = HybridTimestamp(rawValue: 0)
 
     func state(ofOwned partition: Partition) -> PartitionState {
-        let hasMissedWrites = missed.contains(partition)
-        guard countsForQuorum(partition) else {
-            return .recovering(hasMissedWrites: hasMissedWrites)
-        }
-        return hasMissedWrites ? .catchingUp : .inSync
+        guard countsForQuorum(partition) else { return .recovering }
+        return missed.contains(partition) ? .catchingUp : .inSync
     }
 
     /// `state(ofOwned:).countsForQuorum` without the lookup of missed writes, for the hot path.
@@ -95,25 +92,6 @@ extension PartitionStates {
 
 // Catching up (rule G2).
 extension PartitionStates {
-    /// Records that writes acknowledged before `end` may be missing.
-    mutating func markBehind(in partition: Partition, before end: Instant) {
-        missed.markBehind(partition, before: end)
-    }
-
-    /// Records that the replica has everything that `owner` had at `time`.
-    ///
-    /// - Parameter needed: how many owners must match before the partition is in sync.
-    mutating func recordMatch(
-        _ partition: Partition, with owner: NodeID, at time: Instant, needed: Int
-    ) {
-        missed.recordMatch(partition, by: owner, at: time, needed: needed)
-    }
-
-    package mutating func compareSoon() { missed.compareSoon() }
-
-    /// Returns true if a comparison with the other owners is due, and schedules the next one.
-    mutating func takeDueComparison(now: Instant) -> Bool { missed.takeDueComparison(now: now) }
-
     /// Records that the node still cannot reach a majority of the other owners, and returns how
     /// long that has lasted.
     mutating func continueIsolation(now: Instant) -> Duration {

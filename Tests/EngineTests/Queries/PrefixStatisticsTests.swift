@@ -165,8 +165,8 @@ struct PrefixStatisticsTests {
     func stale() throws {
         let cluster = try Self.cluster(keys: 10)
         for test in cluster.nodes.dropFirst() {
-            test.node.replica.partitions.markBehind(
-                in: Partition(number: 3), before: test.now.instant)
+            test.node.replica.partitions.missed.markBehind(
+                Partition(number: 3), before: test.now.instant)
         }
         Self.begin("a", on: cluster.nodes[0])
         let statistics = try Self.result(of: cluster.nodes[0]) { _ = cluster.exchange() }

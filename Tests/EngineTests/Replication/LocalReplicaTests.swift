@@ -58,8 +58,8 @@ struct LocalReplicaTests {
         test.node.withReplica { $0.markAllBehind($1) }
         #expect(state == .catchingUp)
         #expect(write(at: -1) == .accepted)
-        test.node.replica.partitions.recordMatch(
-            partition, with: peers[0], at: test.now.instant, needed: 1)
+        test.node.replica.partitions.missed.recordMatch(
+            partition, by: peers[0], at: test.now.instant, needed: 1)
         #expect(state == .inSync)
     }
 
@@ -83,11 +83,11 @@ struct LocalReplicaTests {
     func recovering() {
         adopt(owners: [0, 1, 2])
         test.node.withReplica { $0.markDataLost(partition, $1) }
-        #expect(state == .recovering(hasMissedWrites: false))
+        #expect(state == .recovering && !test.node.replica.partitions.missed.contains(partition))
         #expect(write(at: -1) == .acceptedWhileRecovering)
         test.node.withReplica { $0.markAllBehind($1) }
         test.node.replica.partitions.recordCopy(partition, from: peers[0], peerIsInSync: true)
-        #expect(state == .recovering(hasMissedWrites: true))
+        #expect(state == .recovering && test.node.replica.partitions.missed.contains(partition))
         test.node.replica.partitions.recordCopy(partition, from: peers[1], peerIsInSync: true)
         #expect(state == .catchingUp)
     }

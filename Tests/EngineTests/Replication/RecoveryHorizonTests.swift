@@ -27,7 +27,7 @@ struct RecoveryHorizonTests {
         }
         cluster.run(for: .seconds(10))
         let (left, stable) = copier.node.withReplica { replica, _ in
-            (replica.recoveringCount, replica.stablePoint(of: partition))
+            (replica.recoveringCount, replica.horizons[partition].stable)
         }
         #expect((left == 0) == completes && (stable >= limit) == completes)
     }

@@ -58,7 +58,7 @@ extension Simulator {
             let limit = process.node.store.evictionLimit(of: bytes, Partition(of: key))
             if let limit, limit >= version.clock { return true }
             return record == nil
-                && process.node.replica.stablePoint(of: Partition(of: key)) >= version.clock
+                && process.node.replica.horizons[Partition(of: key)].stable >= version.clock
         }
     }
 

@@ -194,7 +194,8 @@ extension Simulator {
             guard let handover = handovers[key], handover.epoch == process.joinedAt[key],
                 new.establishedOwners(of: Partition(of: key)).contains(machine.id),
                 let version = handover.versions.first(where: {
-                    process.node.replica.deniesHaving($0, of: key, process.node.context)
+                    process.node.replica.hasAccepted(
+                        $0, on: key, Partition(of: key), process.node.context) == false
                 })
             else { continue }
             violations.append(

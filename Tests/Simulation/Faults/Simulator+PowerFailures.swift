@@ -64,7 +64,7 @@ extension Simulator {
     }
 
     private func stablePoint(of partition: Partition) -> HybridTimestamp? {
-        owners(of: partition).compactMap { $0.process?.node.replica.stablePoint(of: partition) }
+        owners(of: partition).compactMap { $0.process?.node.replica.horizons[partition].stable }
             .max()
     }
 
@@ -77,7 +77,7 @@ extension Simulator {
     /// Checks that no owner has forgotten a round whose result another one has applied (rule T4).
     private func checkHorizons(of partition: Partition, reach stable: HybridTimestamp?) {
         for owner in owners(of: partition) {
-            guard let stable, let horizon = owner.process?.node.replica.purgeHorizon(of: partition),
+            guard let stable, let horizon = owner.process?.node.replica.horizons[partition].limit,
                 horizon < stable
             else { continue }
             violations.append("power failure: \(owner.name) has forgotten a completed purge round")

@@ -439,7 +439,7 @@ extension FollowerWorkload {
             let isPurged = processes.contains { other in
                 other.node.store.find(key) == nil
                     && other.node.topology?.owners(of: partition).contains(other.node.id) == true
-                    && other.node.replica.purgeHorizon(of: partition) >= write.version.clock
+                    && other.node.replica.horizons[partition].limit >= write.version.clock
             }
             if isPurged { continue }
             let isLasting =

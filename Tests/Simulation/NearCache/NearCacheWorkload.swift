@@ -234,10 +234,10 @@ extension NearCacheWorkload {
 
     private var isClusterTimeLagging: Bool {
         simulator.machinesInService.contains { machine in
-            guard let process = machine.process, process.node.context.time.isKnown else {
+            guard var time = machine.process?.node.context.time, time.isKnown else {
                 return false
             }
-            return process.node.wall(at: simulator.clocks(of: machine)) + simulator.checker.skew
+            return time.corrected(simulator.clocks(of: machine)).wall + simulator.checker.skew
                 < simulator.wall
         }
     }

@@ -146,8 +146,9 @@ final class Simulator {
     /// clocks if that is earlier. The nodes can lag behind true time if all of them restarted while
     /// a clock was wrong (docs/design/membership.md).
     var expiryCheckTime: GrepvineTime {
-        let times = machinesInService.compactMap { machine in
-            machine.process?.node.wall(at: clocks(of: machine))
+        let times = machinesInService.compactMap { machine -> GrepvineTime? in
+            var time = machine.process?.node.context.time
+            return time?.corrected(clocks(of: machine)).wall
         }.sorted()
         return times.isEmpty ? wall : min(wall, times[times.count / 2])
     }

@@ -155,7 +155,7 @@ extension AntiEntropy {
     /// Compares with a peer that has just connected, since either side may have changed meanwhile.
     package mutating func linkUp(_ peer: NodeID, _ context: NodeContext, _ replica: LocalReplica) {
         guard context.topology != nil else { return }
-        replica.partitions.compareSoon()
+        replica.partitions.missed.compareSoon()
         restartComparisons(with: peer, context)
     }
 
@@ -1164,7 +1164,7 @@ extension AntiEntropy {
 
     /// Triggers comparisons, with exponential backoff, while this replica may have missed writes.
     private mutating func catchUp(_ context: NodeContext, _ replica: LocalReplica) {
-        guard replica.partitions.takeDueComparison(now: context.now.instant) else { return }
+        guard replica.partitions.missed.takeDueComparison(now: context.now.instant) else { return }
         compareNow(context)
     }
 
@@ -1177,7 +1177,7 @@ extension AntiEntropy {
             }
             // The writes that a full node rejects must not prolong its catch-up.
             if !replica.evictionRole.isCatchingUp { replica.recordAbsence(context) }
-            return replica.partitions.compareSoon()
+            return replica.partitions.missed.compareSoon()
         }
         for partition in message.partitions.elements
         where context.isOwner(of: partition)
