@@ -63,7 +63,6 @@ struct MessageTests {
             let extended: [UInt8] = body + [1, 2, 3]
             return extended.withUnsafeBytes { type.init(decoding: $0.bytes)?.encoded() } == body
         }
-        #expect(skips(GrepCancelMessage.self, size: 0))
         #expect(skips(GrepNextMessage.self, size: 9))
         #expect(skips(PublishReplyMessage.self, size: 9))
         #expect(skips(ClockReplyMessage.self, size: 16))

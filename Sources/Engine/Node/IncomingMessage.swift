@@ -27,9 +27,9 @@ struct IncomingMessage {
         self.body = body
     }
 
-    init(_ message: any DecodablePeerMessage, _ envelope: MessageEnvelope) {
-        (kind, self.envelope) = (type(of: message).kind, envelope)
-        local = message
+    init(_ kind: PeerMessageKind, local: (any DecodablePeerMessage)?, _ envelope: MessageEnvelope) {
+        (self.kind, self.envelope) = (kind, envelope)
+        self.local = local
     }
 
     /// Passes the message to the component that handles it. Returns false if it is malformed.
@@ -64,12 +64,9 @@ struct IncomingMessage {
             node.reads.handleReadReply(
                 try decode(ReadReplyMessage.self).reply, of: request, from: sender, node.context,
                 node.replica)
-        case .topologyPull:
-            _ = try decode(TopologyPullMessage.self)
-            node.context.sendTopology(to: sender)
+        case .topologyPull: node.context.sendTopology(to: sender)
         case .topology: try deliverTopology(to: node)
         case .partialFrame:
-            _ = try decode(PartialFrameMessage.self)
             guard let index = node.context.peers.position(of: sender) else { return }
             node.context.recordDelivery(at: index)
         case .merkleCompare:
@@ -110,7 +107,6 @@ struct IncomingMessage {
             node.greps.handleGrepNext(
                 try decode(GrepNextMessage.self), request, from: sender, node.context)
         case .grepCancel:
-            _ = try decode(GrepCancelMessage.self)
             node.greps.handleGrepCancel(request, from: sender, node.context)
         case .grepBatch:
             node.greps.handleGrepBatch(
@@ -136,7 +132,6 @@ struct IncomingMessage {
                 try decode(AntiEntropyOfferMessage.self), request, from: sender, node.context,
                 node.replica)
         case .watermark:
-            _ = try decode(WatermarkMessage.self)
             let reply = WatermarkReplyMessage(node.watermark)
             _ = node.context.send(reply, request, to: sender)
         case .watermarkReply:
@@ -169,7 +164,7 @@ struct IncomingMessage {
             node.antiEntropy.handleBehind(
                 try decode(ReplicaBehindMessage.self), node.context, node.replica)
         case .memberReport: try deliverMemberReport(to: node)
-        case .clock: try deliverClockRequest(to: node)
+        case .clock: deliverClockRequest(to: node)
         case .clockReply:
             node.clockSync.handleClockReply(
                 try decode(ClockReplyMessage.self), envelope, node.context, node.replica)
@@ -178,7 +173,6 @@ struct IncomingMessage {
             node.replica.receiveRead(
                 of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, node.context)
         case .prepareRejected:
-            _ = try decode(PrepareRejectedMessage.self)
             node.reads.fail(
                 .refused(.conflict), of: request, from: sender, node.context, node.replica)
         case .promiseRelease:
@@ -273,7 +267,6 @@ struct IncomingMessage {
             node.journalService.grant(
                 try decode(JournalCreditMessage.self), to: .init(envelope), node.context)
         case .journalCancel:
-            _ = try decode(JournalCancelMessage.self)
             node.journalService.cancel(.init(envelope), node.context)
         case .journalBatch:
             let message = try decode(JournalBatchMessage.self)
@@ -323,7 +316,6 @@ struct IncomingMessage {
                 node.peerBatches.handleDeltaBatch(
                     body, from: sender, epoch: epoch, node.context, node.replica))
         case .deltaBaseMissing:
-            _ = try decode(DeltaBaseMissingMessage.self)
             node.writes.resend(request, to: sender, node.context, node.replica)
         case .track:
             node.holders.handle(
@@ -371,8 +363,7 @@ struct IncomingMessage {
     }
 
     /// Answers the request that every peer sends once a second, with all periodic reports.
-    private func deliverClockRequest(to node: Node) throws(Malformed) {
-        _ = try decode(ClockMessage.self)
+    private func deliverClockRequest(to node: Node) {
         node.reporter.sendReport(to: sender, node.context, node.replica)
         node.pubSub.sendStatus(to: sender, node.context)
         let grant = node.register.grantLease(to: sender, node.context)

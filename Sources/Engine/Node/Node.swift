@@ -287,8 +287,8 @@ package final class Node {
         case .metadataChanged:
             formation.updateMetadata(context, replica)
             reporter.broadcastIfChanged(context, replica)
-        case .message(let message, let envelope):
-            IncomingMessage(message, envelope).deliver(to: self)
+        case .message(let kind, let message, let envelope):
+            IncomingMessage(kind, local: message, envelope).deliver(to: self)
         case .grepMemoryGranted(let stream): greps.requestBatches(stream, context)
         case .searchSendFailed(let search): greps.fail(search: search, context, replica)
         case .read(let request): reads.read(request, context, replica)

@@ -104,13 +104,6 @@ package struct JournalCreditMessage: DecodablePeerMessage, WireStruct, Equatable
     var maxBytes: Int?
 }
 
-/// Closes a subscription. There is no reply.
-package struct JournalCancelMessage: EmptyMessage, Equatable {
-    package static let kind = PeerMessageKind.journalCancel
-
-    package init() {}
-}
-
 /// The state that a journal entry or a replica has for a key.
 struct ChangedState: Hashable {
     var version: GrepvineVersion

@@ -534,7 +534,7 @@ extension GrepCoordinator {
         stream.close(index)
         guard share.state == .asked else { return }
         context.spans.call(CallID(.grep, id.number), to: share.owner)?.end()
-        _ = context.send(GrepCancelMessage(), id.number, to: share.owner)
+        _ = context.send(.grepCancel, id.number, to: share.owner)
     }
 }
 

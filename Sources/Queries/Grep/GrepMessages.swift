@@ -61,12 +61,6 @@ package struct GrepNextMessage: DecodablePeerMessage, WireStruct {
     var allowance: Int?
 }
 
-/// Cancels a search on a replica.
-package struct GrepCancelMessage: EmptyMessage {
-    package init() {}
-    package static let kind = PeerMessageKind.grepCancel
-}
-
 extension SearchState: WireValue {}
 
 extension UnconfirmedHit: WireStruct {

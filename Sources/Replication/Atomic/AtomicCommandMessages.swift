@@ -31,13 +31,6 @@ package struct ForwardCommandReplyMessage: DecodablePeerMessage {
     }
 }
 
-/// `prepareRejected`: the replica rejects a Paxos prepare, because it has promised the key to
-/// another command.
-package struct PrepareRejectedMessage: EmptyMessage {
-    package init() {}
-    package static let kind = PeerMessageKind.prepareRejected
-}
-
 /// `promiseRelease`: releases a promise on a replica, because the proposer will not write under its
 /// ballot.
 package struct PromiseReleaseMessage: DecodablePeerMessage, WireValue {

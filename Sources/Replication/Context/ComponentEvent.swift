@@ -41,8 +41,8 @@ package enum ComponentEvent {
     indirect case accountChangeDecided(UInt64, Response)
     /// The node has learned that it has adopted the latest topology (rule M4).
     case topologyVerified
-    /// A message that this node has sent to itself.
-    indirect case message(any DecodablePeerMessage, MessageEnvelope)
+    /// A message that this node has sent to itself, with its body if it has one.
+    indirect case message(PeerMessageKind, (any DecodablePeerMessage)?, MessageEnvelope)
     /// A message for this grep search could not be sent to the replica.
     case searchSendFailed(SearchID)
     /// The grep stream has been granted the memory for which it waited.

@@ -46,9 +46,20 @@ extension NodeContext {
             return send(
                 Message.kind, request, message.encoded(), to: node, deadline: deadline)
         }
-        let header = header(of: Message.kind, request: request)
-        emit(
-            .message(message, MessageEnvelope(header: header, sender: id, deadline: deadline)))
+        return sendToSelf(Message.kind, message, request, deadline: deadline)
+    }
+
+    /// Sends a message that has no body to a peer or to this node.
+    package func send(_ kind: PeerMessageKind, _ request: UInt64, to node: NodeID) -> Bool {
+        node == id ? sendToSelf(kind, nil, request) : send(kind, request, [], to: node)
+    }
+
+    private func sendToSelf(
+        _ kind: PeerMessageKind, _ body: (any DecodablePeerMessage)?, _ request: UInt64,
+        deadline: Instant? = nil
+    ) -> Bool {
+        let header = header(of: kind, request: request)
+        emit(.message(kind, body, MessageEnvelope(header: header, sender: id, deadline: deadline)))
         return true
     }
 

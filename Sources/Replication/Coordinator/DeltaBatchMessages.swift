@@ -63,11 +63,3 @@ extension ValueDelta {
         return item.bytes
     }
 }
-
-/// `deltaBaseMissing`: the replica has ignored an item of a `deltaBatch`, and needs the complete
-/// record.
-package struct DeltaBaseMissingMessage: EmptyMessage {
-
-    package init() {}
-    package static let kind = PeerMessageKind.deltaBaseMissing
-}

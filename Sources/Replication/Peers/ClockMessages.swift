@@ -1,12 +1,6 @@
 package import GrepvineDistCore
 
-/// Requests a peer's wall-clock time and cluster time, and an extension of the `MembershipLease`.
-package struct ClockMessage: EmptyMessage {
-    package init() {}
-    package static let kind = PeerMessageKind.clock
-}
-
-/// Reply to `ClockMessage` with the sender's wall-clock time and, if it knows it, the cluster time.
+/// Reply to `clock` with the sender's wall-clock time and, if it knows it, the cluster time.
 /// It also has the sender's `MajorityDistance`.
 package struct ClockReplyMessage: DecodablePeerMessage, WireStruct, Equatable {
     package static let kind = PeerMessageKind.clockReply

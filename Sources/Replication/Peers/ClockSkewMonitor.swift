@@ -77,7 +77,7 @@ extension ClockSkewMonitor {
             (pending[peer] ?? []).suffix(Self.maxPendingRequests - 1) + [
                 (requestID, context.now.instant)
             ]
-        _ = context.send(ClockMessage(), requestID, to: peer)
+        _ = context.send(.clock, requestID, to: peer)
     }
 
     /// Whether a time request to the peer has been unanswered for longer than `duration`. This

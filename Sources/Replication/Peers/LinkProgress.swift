@@ -9,15 +9,8 @@ struct LinkProgress {
     fileprivate var answeredUntil = Instant.start
     /// The link counts as delivering until this time, after either end has got part of a frame.
     fileprivate var deliversUntil = Instant.start
-    /// No `PartialFrameMessage` is sent before this time.
+    /// No `partialFrame` is sent before this time.
     fileprivate var nextNotice = Instant.start
-}
-
-/// Tells a peer that part of one of its frames has arrived.
-package struct PartialFrameMessage: EmptyMessage {
-
-    package init() {}
-    package static let kind = PeerMessageKind.partialFrame
 }
 
 /// Timeouts that allow for a slow link (rule A4).
@@ -29,7 +22,7 @@ extension NodeContext {
         recordDelivery(at: index)
         guard peers.all[index].link.nextNotice <= now.instant else { return }
         peers.all[index].link.nextNotice = now.instant + timeouts.retry / 4
-        _ = send(PartialFrameMessage(), 0, to: peer)
+        _ = send(.partialFrame, 0, to: peer)
     }
 
     package func recordDelivery(at index: Int) {

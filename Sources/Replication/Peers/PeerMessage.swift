@@ -59,17 +59,6 @@ extension RecordPageMessage {
     }
 }
 
-/// A message without a body, fully described by its kind and envelope.
-package protocol EmptyMessage: DecodablePeerMessage {
-    init()
-}
-
-extension EmptyMessage {
-    package init?(decoding body: RawSpan) { self.init() }
-
-    package func encoded() -> [UInt8] { [] }
-}
-
 /// The metadata of a received peer message: frame header, sender and deadline.
 package struct MessageEnvelope {
     package let header: FrameHeader

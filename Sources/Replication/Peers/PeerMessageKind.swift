@@ -56,12 +56,14 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case roomRequest = 127
     /// Notifies an owner that it may have missed writes.
     case behind = 66
-    /// Requests a member's wall-clock time.
+    /// Requests a member's wall-clock time and cluster time, and an extension of the
+    /// `MembershipLease`.
     case clock = 67
     case clockReply = 68
     /// Paxos phase 1: the prepare request, its rejection, and the release of a promise when nothing
     /// is written.
     case prepare = 69
+    /// The replica has promised the key to another command.
     case prepareRejected = 70
     case promiseRelease = 71
     case forwardReply = 73
@@ -105,6 +107,7 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// The change feed: a subscription to an owner's journal, its flow control and its entries.
     case journalSubscribe = 103
     case journalCredit = 104
+    /// Closes a subscription. There is no reply.
     case journalCancel = 105
     case journalBatch = 106
     /// Requests an owner's state of some keys, and whether a reader has seen their entries.

@@ -120,7 +120,7 @@ extension LocalReplica {
         }
         context.assertCurrent(epoch: epoch, for: partition)
         if let prepare, !handlePrepare(prepare, on: key, partition, context) {
-            _ = context.send(PrepareRejectedMessage(), request, to: sender)
+            _ = context.send(.prepareRejected, request, to: sender)
             return
         }
         let reply = replicaRead(key, wantsValue: wantsValue, isPrepare: prepare != nil, context)

@@ -168,7 +168,7 @@ package struct PeerBatchHandler {
                 of: item.baseKey, partition: Slot(of: item.baseKey.bytes).partition)
             guard let base = replica.load(item.baseKey, hash, context), item.isBased(on: base)
             else {
-                _ = context.send(DeltaBaseMissingMessage(), id, to: peer)
+                _ = context.send(.deltaBaseMissing, id, to: peer)
                 continue
             }
             guard item.rebuild(from: base, into: &rebuilt) else { return false }

@@ -340,7 +340,7 @@ extension ClusterFormation {
             context.now.instant >= lastPull + context.timeouts.retry
         else { return }
         lastPullAt[peer] = context.now.instant
-        _ = context.send(TopologyPullMessage(), context.nextID(), to: peer)
+        _ = context.send(.topologyPull, context.nextID(), to: peer)
     }
 
     /// Allows an immediate new topology request to the peer, after it has replied or disconnected.

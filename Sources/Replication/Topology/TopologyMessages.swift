@@ -1,11 +1,5 @@
 package import GrepvineDistCore
 
-/// Requests the receiver's topology.
-package struct TopologyPullMessage: EmptyMessage {
-    package init() {}
-    package static let kind = PeerMessageKind.topologyPull
-}
-
 /// Carries the sender's topology.
 package struct TopologyMessage: DecodablePeerMessage, WireStruct {
     package static let kind = PeerMessageKind.topology

@@ -39,7 +39,7 @@ struct KeyspaceDuringMovesTests {
                 test.change {
                     let header = $0.context.header(of: .flushReply, request: flushID)
                     let envelope = MessageEnvelope(header: header, sender: owner, deadline: nil)
-                    IncomingMessage(message, envelope).deliver(to: $0)
+                    IncomingMessage(.flushReply, local: message, envelope).deliver(to: $0)
                 }
             }
             _ = cluster.exchange()

@@ -109,7 +109,7 @@ package struct FeedSource {
 
     /// Ends the subscription. The next one begins after the items that the reader has passed.
     mutating func unsubscribe(_ context: NodeContext) {
-        if let subscription { _ = context.send(JournalCancelMessage(), subscription, to: node) }
+        if let subscription { _ = context.send(.journalCancel, subscription, to: node) }
         (subscription, awaitedSince, retryAt) = (nil, nil, .start)
         (next.bytes, reservedBytes) = (0, 0)
     }

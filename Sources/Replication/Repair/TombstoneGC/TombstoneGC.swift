@@ -164,7 +164,7 @@ extension TombstoneGC {
             request: request, waiting: Set(others), lowest: watermark,
             deadline: context.now.instant + context.timeouts.operation)
         for other in others {
-            _ = context.send(WatermarkMessage(), request, to: other)
+            _ = context.send(.watermark, request, to: other)
         }
         advancePoll(context, replica)
     }

@@ -1,11 +1,5 @@
 package import GrepvineDistCore
 
-/// Asks a member for its watermark: the timestamp below which it has no writes in flight.
-package struct WatermarkMessage: EmptyMessage {
-    package init() {}
-    package static let kind = PeerMessageKind.watermark
-}
-
 /// Carries the sender's watermark. Every write that the sender coordinated below this timestamp has
 /// reached all of its owners (rule T1).
 package struct WatermarkReplyMessage: DecodablePeerMessage, WireStruct, Equatable {

@@ -38,7 +38,7 @@ struct JournalActivationTests {
         cluster.delayed = nil
         cluster.run(for: .seconds(2))
         #expect(active(cluster) == [true, true, true])
-        reader.send(JournalCancelMessage())
+        reader.send(.journalCancel)
         cluster.run(for: .milliseconds(500))
         #expect(active(cluster) == [true, true, true])
         cluster.run(for: .milliseconds(700))

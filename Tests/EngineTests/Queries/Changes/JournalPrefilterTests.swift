@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReplication
 import GrepvineStorage
 import Testing
 
@@ -67,7 +68,7 @@ struct JournalPrefilterTests {
     func removal() {
         follow(GrepQuery("needle"))
         let wasInstalled = reader.owner.node.journalService.journal?.entries.prefilter != nil
-        reader.send(JournalCancelMessage())
+        reader.send(.journalCancel)
         let isInstalled = reader.owner.node.journalService.journal?.entries.prefilter != nil
         #expect(wasInstalled && !isInstalled)
     }

@@ -26,8 +26,12 @@ final class JournalReader {
     }
 
     func send<Message: DecodablePeerMessage>(_ message: Message, as id: UInt64 = 1) {
-        let header = FrameHeader(kind: Message.kind.rawValue, requestID: id)
-        message.encoded().withUnsafeBytes {
+        send(Message.kind, message.encoded(), as: id)
+    }
+
+    func send(_ kind: PeerMessageKind, _ body: [UInt8] = [], as id: UInt64 = 1) {
+        let header = FrameHeader(kind: kind.rawValue, requestID: id)
+        body.withUnsafeBytes {
             owner.node.handle(.frame(header, body: $0, from: peer), at: owner.now)
         }
         collect()

@@ -62,7 +62,7 @@ struct JournalSubscriptionTests {
             switch generator.next() % 20 {
             case 0:
                 let position = try #require(reader.batches[id]?.last).reached
-                reader.send(JournalCancelMessage(), as: id)
+                reader.send(.journalCancel, as: id)
                 id += 1
                 reader.subscribe(filter, from: .position(position), maxEntries: 3, as: id)
             case 1...3: reader.grant(id)
@@ -214,7 +214,7 @@ struct JournalSubscriptionTests {
     func inspectionWithoutIndex() throws {
         let reader = JournalReader()
         let start = try #require(reader.subscribe()).reached
-        reader.send(JournalCancelMessage())
+        reader.send(.journalCancel)
         reader.advance(.milliseconds(600))
         reader.write("a")
         reader.append(66_000)
