@@ -256,7 +256,7 @@ extension HTTPSession {
         var isValid = true
         if let exchange, exchange.call.caller.isAuthenticated {
             let permissions = exchange.call.caller.permissions
-            let isKnown = node.revalidate(&exchange.call.caller)
+            let isKnown = node.access.revalidate(&exchange.call.caller, node.context)
             isValid = isKnown && exchange.call.caller.permissions.selectors == permissions.selectors
             if !isValid {
                 let failure =
@@ -267,7 +267,7 @@ extension HTTPSession {
                 interruptFeed(failure, node, &output)
             }
         } else if var caller {
-            isValid = node.revalidate(&caller)
+            isValid = node.access.revalidate(&caller, node.context)
             self.caller = caller
         }
         if !isValid { close(node: node) }

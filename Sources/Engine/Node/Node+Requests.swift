@@ -172,7 +172,9 @@ extension Node {
                 context.topology.map(Response.topology) ?? .failure(notReadyFailure), to: id)
         case .topologyChange(let change): submit(change, id)
         case .topologyReport(let change): context.reply(topologyReport(after: change), to: id)
-        case .stopCheck(let names): context.reply(stopCheck(of: names), to: id)
+        case .stopCheck(let names):
+            let response = rebalancer.stopCheck(of: names, context, replica)
+            context.reply(response ?? .failure(notReadyFailure), to: id)
         case .access, .job, .commands, .subscription:
             context.reply(.failure(AccessDenial.unauthenticated.failure(user: "")), to: id)
         case .systemRecord(let request):
@@ -450,10 +452,6 @@ extension Node {
         return access.completeLogin(&caller, context)
     }
 
-    package func revalidate(_ caller: inout Caller) -> Bool {
-        access.revalidate(&caller, context)
-    }
-
     package func authorize(
         _ caller: inout Caller, _ operation: @autoclosure () -> Operation,
         in scene: String = "toplevel", isRepeated: Bool = false
@@ -487,21 +485,8 @@ extension Node {
     }
 }
 
-/// Dispatch for `IngestQueue`, which documents the calls of the front ends.
+/// Dispatch for `IngestQueue`.
 extension Node {
-    package func nextKeyStem(tag: [UInt8]? = nil) -> [UInt8] {
-        ingest.nextKeyStem(tag: tag, context)
-    }
-
-    package func admitIngestRequest() -> GrepvineFailure? { ingest.admitRequest(context) }
-
-    package func mustHoldIngest(size: Int, count: Int, reserved: Int, isStream: Bool)
-        throws(GrepvineFailure) -> Bool
-    {
-        try ingest.mustHold(
-            size: size, count: count, reserved: reserved, isStream: isStream, context, replica)
-    }
-
     /// When `advanceIngest` next has work. The periodic work notices deadlines.
     var nextIngestStep: Instant {
         guard !ingest.batches.isEmpty else { return .distantFuture }

@@ -38,7 +38,7 @@ package final class Node {
     var promiseResolver = PromiseResolver()
     var orphanChunks = OrphanChunkCollector()
     /// Coordinates batches of documents.
-    var ingest = IngestQueue()
+    package var ingest = IngestQueue()
     /// Estimates the memory that replies will take.
     var replySizes = ReplySizeEstimator()
     /// Coordinates FLUSHALL.
@@ -735,10 +735,6 @@ extension Node {
 
     package func topologyReport(after change: TopologyChange?) -> Response {
         rebalancer.report(after: change, context, replica) ?? .failure(notReadyFailure)
-    }
-
-    func stopCheck(of names: [String]) -> Response {
-        rebalancer.stopCheck(of: names, context, replica) ?? .failure(notReadyFailure)
     }
 
     /// The reasons why the current rebalance cannot proceed; empty if none is known.

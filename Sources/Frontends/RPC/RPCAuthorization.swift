@@ -147,7 +147,7 @@ struct RPCAuthorization {
     mutating func revalidate(node: Node) -> Bool {
         let scope = caller.permissions.scope(for: .grep)
         let selectors = caller.permissions.selectors
-        guard node.revalidate(&caller) else { return false }
+        guard node.access.revalidate(&caller, node.context) else { return false }
         if selectors != caller.permissions.selectors {
             guard !hasSubscribed else { return false }
             node.invalidateTrackedKeys(of: caller.session)

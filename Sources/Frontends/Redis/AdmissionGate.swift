@@ -107,7 +107,7 @@ struct AdmissionGate: ~Copyable {
 
     /// Applies a change of the cluster's users. Returns false if the account is no longer valid.
     mutating func revalidate(node: Node) -> Bool {
-        let isValid = node.revalidate(&caller)
+        let isValid = node.access.revalidate(&caller, node.context)
         invariant(
             isValid || !caller.isAuthenticated, rule: "U2", "\(caller.name) outlives its account")
         return isValid

@@ -50,7 +50,7 @@ struct HTTPIngestHandler: HTTPHandler {
     mutating func start(_ call: inout HTTPCall, _ node: Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
-        if let failure = node.admitIngestRequest() { throw HTTPProblem(failure) }
+        if let failure = node.ingest.admitRequest(node.context) { throw HTTPProblem(failure) }
         let settings = node.context.configuration.ingest
         call.bodyLimit = settings.maxBodySize
         if idempotent != nil { call.bodyLimit = min(call.bodyLimit, settings.maxIdempotentSize) }
@@ -160,8 +160,9 @@ struct HTTPIngestHandler: HTTPHandler {
         let (count, isStream) = (splitter.heldCount, call.request.framing == .chunked)
         let size = splitter.heldBytes + count * template.prefix.count
         do throws(GrepvineFailure) {
-            isHolding = try node.mustHoldIngest(
-                size: size, count: count, reserved: call.bodyBytes, isStream: isStream)
+            isHolding = try node.ingest.mustHold(
+                size: size, count: count, reserved: call.bodyBytes, isStream: isStream,
+                node.context, node.replica)
         } catch {
             throw HTTPProblem.retryLater(error)
         }
@@ -178,7 +179,8 @@ struct HTTPIngestHandler: HTTPHandler {
             var batch = template
             batch.documents = next.documents
             if case .generated = batch.keys {
-                batch.keys = .generated(stem: idempotent?.stem ?? node.nextKeyStem())
+                batch.keys = .generated(
+                    stem: idempotent?.stem ?? node.ingest.nextKeyStem(node.context))
             }
             let number = call.submit(.ingest(batch), node)
             inFlight[number] = (next.documents.size, next.documents.count)

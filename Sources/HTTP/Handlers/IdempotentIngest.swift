@@ -80,7 +80,7 @@ struct IdempotentIngest {
     /// Creates the record, after the whole body has arrived.
     mutating func claim(_ call: inout HTTPCall, _ node: Node) {
         if !partialBlock.isEmpty { closeBlock() }
-        record.stem = node.nextKeyStem(tag: Array(identity.prefix(8)))
+        record.stem = node.ingest.nextKeyStem(tag: Array(identity.prefix(8)), node.context)
         (phase, claims) = (.claiming, claims + 1)
         writeRecord(ifVersion: nil, &call, node)
     }

@@ -39,7 +39,7 @@ package struct IngestQueue {
     /// Returns a stem for generated keys that no node has used before. Stems sort by time.
     ///
     /// - Parameter tag: Eight bytes that take the place of the node's identity.
-    package mutating func nextKeyStem(tag: [UInt8]?, _ context: NodeContext) -> [UInt8] {
+    package mutating func nextKeyStem(tag: [UInt8]? = nil, _ context: NodeContext) -> [UInt8] {
         func bytes(of word: UInt64) -> [UInt8] { withUnsafeBytes(of: word.bigEndian) { Array($0) } }
         let now = UInt64(max(0, context.now.wall.milliseconds)) << 16
         lastStemTime = max(lastStemTime + 1, now | UInt64(context.now.wallFraction))

@@ -67,7 +67,8 @@ struct LoginTests {
 
     private func isValid(_ caller: Caller, at index: Int = 0) -> Bool {
         var caller = caller
-        return cluster.nodes[index].node.revalidate(&caller)
+        return cluster.nodes[index].node.access.revalidate(
+            &caller, cluster.nodes[index].node.context)
     }
 
     @Test("a password works on every node until it is removed, and is not stored")

@@ -158,12 +158,15 @@ struct HTTPIngestTests {
     func generatedKeys() {
         let fixture = IngestFixture(owners: 3)
         let (first, second) = (
-            fixture.nodes[1].node.nextKeyStem(), fixture.nodes[1].node.nextKeyStem()
+            fixture.nodes[1].node.ingest.nextKeyStem(fixture.nodes[1].node.context),
+            fixture.nodes[1].node.ingest.nextKeyStem(fixture.nodes[1].node.context)
         )
-        let other = fixture.nodes[0].node.nextKeyStem()
+        let other = fixture.nodes[0].node.ingest.nextKeyStem(fixture.nodes[0].node.context)
         #expect(first.lexicographicallyPrecedes(second) && other != first)
         fixture.step()
-        #expect(second.lexicographicallyPrecedes(fixture.nodes[0].node.nextKeyStem()))
+        #expect(
+            second.lexicographicallyPrecedes(
+                fixture.nodes[0].node.ingest.nextKeyStem(fixture.nodes[0].node.context)))
         for index in 0..<3 { fixture.clients[index].feed(IngestFixture.request("", "{}\n{}")) }
         for index in 0..<3 { #expect(fixture.response(of: index).status == 200) }
         #expect(fixture.keyCount() == 6)
@@ -249,7 +252,8 @@ struct HTTPIngestTests {
             let time = MonotonicAndWallTime(
                 instant: now.instant, wall: now.wall, wallFraction: UInt16(100 * step))
             fixture.nodes[index].node.handle(.wake, at: time)
-            let stem = fixture.nodes[index].node.nextKeyStem()
+            let stem = fixture.nodes[index].node.ingest.nextKeyStem(
+                fixture.nodes[index].node.context)
             #expect(previous.lexicographicallyPrecedes(stem))
             previous = stem
         }
@@ -279,7 +283,9 @@ struct HTTPIngestTests {
         let test = fixture.nodes[0]
         // The result is nil for a refusal.
         func holds(_ size: Int) -> Bool? {
-            try? test.node.mustHoldIngest(size: size, count: 1, reserved: 0, isStream: false)
+            try? test.node.ingest.mustHold(
+                size: size, count: 1, reserved: 0, isStream: false, test.node.context,
+                test.node.replica)
         }
         #expect(holds(12 << 20) == false)
         let now = test.node.context.now.instant
