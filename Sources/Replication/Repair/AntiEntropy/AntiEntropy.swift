@@ -65,16 +65,6 @@ package struct AntiEntropy {
         peerStates.filter { $0.value.deadline <= now }.keys.sorted()
     }
 
-    private func isSnapshotExpired(_ id: AntiEntropyExchangeID, _ now: Instant) -> Bool {
-        snapshots[id].map { $0.deadline <= now } ?? false
-    }
-
-    /// Whether a fetch has timed out waiting for a reply. A fetch that is rate-limited does not
-    /// time out.
-    private func isFetchOverdue(_ id: AntiEntropyExchangeID, _ now: Instant) -> Bool {
-        fetches[id].map { !$0.isRateLimited && $0.deadline <= now } ?? false
-    }
-
     /// Number of dirty partitions, counted once for each owner that seems to be behind.
     package var dirtyCount: Int {
         peerStates.values.reduce(0) { $0 + $1.dirty.count }
@@ -89,13 +79,6 @@ package struct AntiEntropy {
     /// Number of exchanges in progress that this node initiated or is fetching records in.
     package var inProgressCount: Int {
         exchanges.count + fetches.keys.count { exchanges[$0] == nil }
-    }
-
-    /// Scrubs the next partition if it is due.
-    private mutating func scrub(_ context: NodeContext, _ replica: LocalReplica) {
-        if let partition = scrubSchedule.next(now: context.now.instant) {
-            scrub(partition, context, replica)
-        }
     }
 
     /// Verifies every record of a partition. Any corruption or digest mismatch is corrected,
@@ -270,7 +253,9 @@ extension AntiEntropy {
         reportLaggingOwners(context)
         catchUp(context, replica)
         expireExchanges(context, replica)
-        scrub(context, replica)
+        if let partition = scrubSchedule.next(now: context.now.instant) {
+            scrub(partition, context, replica)
+        }
     }
 
     package mutating func wake(_ context: NodeContext, _ replica: LocalReplica) {
@@ -903,13 +888,9 @@ extension AntiEntropy {
     private mutating func expireExchanges(
         _ context: NodeContext, _ replica: LocalReplica
     ) {
-        for id in snapshots.keys.sorted() where isSnapshotExpired(id, context.linkTime(of: id.peer))
-        {
-            snapshots[id] = nil
-        }
-        for id in fetches.keys.sorted() where isFetchOverdue(id, context.linkTime(of: id.peer)) {
-            fetches[id] = nil
-        }
+        snapshots = snapshots.filter { $1.deadline > context.linkTime(of: $0.peer) }
+        // A fetch that is rate-limited waits for no reply.
+        fetches = fetches.filter { $1.isRateLimited || $1.deadline > context.linkTime(of: $0.peer) }
         for (id, exchange) in exchanges.sorted(by: { $0.key < $1.key })
         where exchange.deadline <= context.linkTime(of: id.peer) {
             finish(id, context, replica)
@@ -947,10 +928,7 @@ extension AntiEntropy {
         _ id: AntiEntropyExchangeID, _ context: NodeContext, _ replica: LocalReplica
     ) {
         guard let fetch = fetches[id], fetch.isRateLimited else { return }
-        guard rateLimiter.readyAt <= context.now.instant else {
-            return context.timers.add(.fetch(id), due: rateLimiter.readyAt)
-        }
-        sendFetch(id, context, replica)
+        fetchMore(isFirst: fetch.startsNewBatch, id, context, replica)
     }
 
     private mutating func sendFetch(
