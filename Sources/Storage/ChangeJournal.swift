@@ -171,7 +171,7 @@ package final class ChangeJournal {
         if offset < blocks[lastRead].first
             || lastRead + 1 < blocks.count && offset >= blocks[lastRead + 1].first
         {
-            lastRead = blockIndex(of: offset)
+            lastRead = blocks.indices.partitionPoint { blocks[$0].first <= offset } - 1
         }
         let block = blocks[lastRead]
         let base = block.memory.baseAddress.unsafelyUnwrapped
@@ -179,15 +179,6 @@ package final class ChangeJournal {
         let key = UnsafeRawBufferPointer(
             start: base + Int(slot.pointee.keyStart), count: Int(slot.pointee.keyLength))
         return Entry(offset: offset, key: key, slot: slot)
-    }
-
-    private func blockIndex(of offset: UInt64) -> Int {
-        var (low, high) = (0, blocks.count - 1)
-        while low < high {
-            let middle = (low + high + 1) / 2
-            if blocks[middle].first <= offset { low = middle } else { high = middle - 1 }
-        }
-        return low
     }
 }
 

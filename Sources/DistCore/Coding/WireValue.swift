@@ -105,6 +105,10 @@ extension RawSpan {
 }
 
 extension WireValue where Self: FixedWidthInteger & BitwiseCopyable {
+    package func write(to body: inout ByteWriter) {
+        withUnsafeBytes(of: littleEndian) { body.write(raw: $0) }
+    }
+
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
         try body.read(count: bitWidth / 8) {
             Self(littleEndian: unsafe $0.unsafeLoadUnaligned(as: Self.self))
@@ -112,25 +116,11 @@ extension WireValue where Self: FixedWidthInteger & BitwiseCopyable {
     }
 }
 
-extension UInt8: WireValue {
-    package func write(to body: inout ByteWriter) { body.write(self) }
-}
-
-extension UInt16: WireValue {
-    package func write(to body: inout ByteWriter) { body.write(self) }
-}
-
-extension UInt32: WireValue {
-    package func write(to body: inout ByteWriter) { body.write(self) }
-}
-
-extension UInt64: WireValue {
-    package func write(to body: inout ByteWriter) { body.write(self) }
-}
-
-extension Int64: WireValue {
-    package func write(to body: inout ByteWriter) { body.write(UInt64(bitPattern: self)) }
-}
+extension UInt8: WireValue {}
+extension UInt16: WireValue {}
+extension UInt32: WireValue {}
+extension UInt64: WireValue {}
+extension Int64: WireValue {}
 
 /// A count or a size. It saturates at `ByteReader.maxCount`, so that sums cannot overflow.
 extension Int: WireValue {

@@ -52,7 +52,7 @@ package struct GossipFilter: Sendable {
     private let encryption: NodeGossipEncryption
     /// Number of notices received from peers that reject this node's datagrams.
     package private(set) var notices: UInt64 = 0
-    private var rejectionCounts = [UInt64](repeating: 0, count: DatagramRejection.allCases.count)
+    private var rejectionCounts: [DatagramRejection: UInt64] = [:]
     private var replay: ReplayGuard
     private var limiter = LogLimiter<LogKey>()
     /// Rate limit for logging rejections by the membership protocol, so that a sender cannot flood
@@ -70,7 +70,7 @@ package struct GossipFilter: Sendable {
     }
 
     package func count(of rejection: DatagramRejection) -> UInt64 {
-        zip(DatagramRejection.allCases, rejectionCounts).first { $0.0 == rejection }?.1 ?? 0
+        rejectionCounts[rejection] ?? 0
     }
 
     /// Number of senders whose nonces are tracked for replay protection.
@@ -97,26 +97,6 @@ package struct GossipFilter: Sendable {
             guard case .pull = datagram.message else { return .previousBoot }
         }
         return nil
-    }
-
-    /// Counts a rejection. Returns the number of suppressed log lines if this one should be logged,
-    /// otherwise nil.
-    mutating func record(
-        _ rejection: DatagramRejection, from address: GrepvineAddress, now: Instant
-    )
-        -> Int?
-    {
-        for (index, known) in DatagramRejection.allCases.enumerated() where known == rejection {
-            rejectionCounts[index] += 1
-        }
-        return limiter.admit(LogKey(reason: rejection.rawValue, address: address), now: now)
-    }
-
-    mutating func record(_ notice: RejectionNotice, from address: GrepvineAddress, now: Instant)
-        -> Int?
-    {
-        notices += 1
-        return limiter.admit(LogKey(reason: "\(notice.reason)", address: address), now: now)
     }
 }
 
@@ -210,10 +190,9 @@ extension GossipFilter {
         to size: Int = 0,
         from address: GrepvineAddress, _ context: NodeContext
     ) {
-        guard let suppressed = record(rejection, from: address, now: context.now.instant)
-        else {
-            return
-        }
+        rejectionCounts[rejection, default: 0] += 1
+        let key = LogKey(reason: rejection.rawValue, address: address)
+        guard let suppressed = limiter.admit(key, now: context.now.instant) else { return }
         context.log(
             .warning, "gossip-datagram-rejected",
             [
@@ -228,9 +207,9 @@ extension GossipFilter {
     private mutating func handleNotice(
         _ notice: RejectionNotice, from address: GrepvineAddress, _ context: NodeContext
     ) {
-        guard let suppressed = record(notice, from: address, now: context.now.instant) else {
-            return
-        }
+        notices += 1
+        let key = LogKey(reason: "\(notice.reason)", address: address)
+        guard let suppressed = limiter.admit(key, now: context.now.instant) else { return }
         let reason =
             switch notice.reason {
             case .encryptionRequired:
