@@ -2,11 +2,6 @@
 package struct DatabaseSize: Sendable, Hashable {
     package var keys = 0
     package var expiring = 0
-
-    package init(keys: Int = 0, expiring: Int = 0) {
-        self.keys = keys
-        self.expiring = expiring
-    }
 }
 
 /// Exact key counts and memory usage of a `RecordStore`.

@@ -14,11 +14,6 @@ package struct ClusterTime: Sendable {
         package var wall: GrepvineTime
         /// The member's estimate of cluster time; nil until it has one.
         package var clusterTime: GrepvineTime?
-
-        package init(wall: GrepvineTime, clusterTime: GrepvineTime?) {
-            self.wall = wall
-            self.clusterTime = clusterTime
-        }
     }
 
     /// A peer's wall clock and cluster time, as offsets in nanoseconds from this node's monotonic

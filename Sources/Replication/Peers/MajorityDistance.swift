@@ -20,8 +20,6 @@ package struct MajorityDistance {
     /// The updates after which a node becomes distant, and after which it stops being so.
     private static let hysteresis = (enter: 2, leave: 10)
 
-    package init() {}
-
     /// - Parameter distance: The peer's own `roundTrip`.
     package mutating func record(_ sample: Duration, of peer: NodeID, reporting distance: Duration?)
     {

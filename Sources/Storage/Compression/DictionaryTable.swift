@@ -9,8 +9,6 @@ package struct CompressionStatistics: Hashable, Sendable {
     package var dictionaryBytes = 0
     /// The original bytes that writes had to compress since startup, because the worker was behind.
     package var inlineBytes: UInt64 = 0
-
-    package init() {}
 }
 
 /// A store's dictionaries, and the counts of the live records that use them.

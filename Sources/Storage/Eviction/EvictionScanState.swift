@@ -10,8 +10,6 @@ package struct EvictionCounts: Hashable, Sendable {
     /// Values spilled to disk. These remain readable and are not included in `total`.
     package var spilled: UInt64 = 0
 
-    package init() {}
-
     package var total: UInt64 { unread + expired + byPeer }
 }
 

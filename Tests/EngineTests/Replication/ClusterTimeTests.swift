@@ -1,6 +1,7 @@
 import GrepvineDistCore
-import GrepvineReplication
 import Testing
+
+@testable import GrepvineReplication
 
 @Suite("Cluster time")
 struct ClusterTimeTests {

@@ -6,11 +6,6 @@ package struct LogEvent: Hashable, Sendable {
     package struct Field: Hashable, Sendable {
         package var name: String
         package var value: LogValue
-
-        package init(name: String, value: LogValue) {
-            self.name = name
-            self.value = value
-        }
     }
 
     package var level: GrepvineLogEvent.Level

@@ -14,6 +14,4 @@ package struct AntiEntropyMetrics: Sendable {
     package var sentBytes: UInt64 = 0
     package var receivedBytes: UInt64 = 0
     package var corruptRecords: UInt64 = 0
-
-    package init() {}
 }

@@ -10,8 +10,6 @@ package struct MCPMetrics: Hashable, Sendable {
 
     package private(set) var calls: [String: [Outcome: UInt64]] = [:]
 
-    package init() {}
-
     /// Counts a call. `tool` must be a name from the tool table, which bounds the labels.
     package mutating func count(_ tool: String, _ outcome: Outcome) {
         calls[tool, default: [:]][outcome, default: 0] += 1

@@ -7,6 +7,4 @@ package struct TombstoneGCMetrics: Sendable {
     package var partitionResets: UInt64 = 0
     /// Writes that were rejected as below the purge horizon.
     package var rejectedWrites: UInt64 = 0
-
-    package init() {}
 }

@@ -9,12 +9,6 @@ package struct CodedSymbol: Hashable, Sendable {
     package internal(set) var checksum: UInt32 = 0
     package internal(set) var count: Int64 = 0
 
-    package init(sum: UInt64 = 0, checksum: UInt32 = 0, count: Int64 = 0) {
-        self.sum = sum
-        self.checksum = checksum
-        self.count = count
-    }
-
     /// Whether all entries have cancelled out.
     var isEmpty: Bool { sum == 0 && checksum == 0 && count == 0 }
 
