@@ -106,7 +106,7 @@ extension RawSpan {
 
 extension WireValue where Self: FixedWidthInteger & BitwiseCopyable {
     package func write(to body: inout ByteWriter) {
-        withUnsafeBytes(of: littleEndian) { body.write(raw: $0) }
+        unsafe withUnsafeBytes(of: littleEndian) { unsafe body.write(raw: $0) }
     }
 
     package static func read(from body: inout RawSpan) throws(MalformedMessage) -> Self {
