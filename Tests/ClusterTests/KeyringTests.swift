@@ -266,7 +266,10 @@ extension ClusterTests {
                     }
                 }
                 for index in 0..<3 {
-                    try #require(try Self.metric(cluster, index, Self.pings) > 0)
+                    // The last node has only just restarted, and may not have been probed yet.
+                    try await eventually("node \(index) has decrypted a ping") {
+                        try Self.metric(cluster, index, Self.pings) > 0
+                    }
                 }
                 // When the modes are too far apart, both sides log why they cannot communicate.
                 cluster.plans[2].arguments = plain[2].arguments + ["--gossip-encryption", "off"]
