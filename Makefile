@@ -28,8 +28,9 @@ export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
 # Compiling whole modules takes about 15 % less CPU time. INCREMENTAL=1 compiles file by file,
-# which is quicker after a small edit.
-WHOLE_MODULES = $(if $(INCREMENTAL),,-whole-module-optimization -num-threads 2 -disable-batch-mode)
+# which is quicker after a small edit. A separate job for a module's interface would check it twice.
+WHOLE_MODULES = $(if $(INCREMENTAL),,-whole-module-optimization -num-threads 2 -disable-batch-mode \
+	-no-emit-module-separately-wmo)
 # All targets use one of two sets of flags, so that they share build products.
 DEBUG_FLAGS = $(DEBUG_INFO) \
 	$(foreach flag,$(WHOLE_MODULES) -index-ignore-system-modules -use-ld=lld,-Xswiftc $(flag))
