@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
@@ -21,7 +22,7 @@ struct RedisLimitTests {
         #expect(!client.run("\(command) \(name.dropLast())").hasPrefix("-"))
     }
 
-    @Test("the names of a client's subscriptions are limited in total")
+    @Test("the names of a client's subscriptions are limited in total", .long)
     func subscriptions() {
         var subscriptions = Subscriptions()
         let name = [UInt8](repeating: 1, count: Subscriptions.maxNameBytes - 1)

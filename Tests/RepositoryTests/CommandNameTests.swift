@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @Suite("Names of Redis commands")
@@ -7,7 +8,7 @@ struct CommandNameTests {
         "Services",
     ]
 
-    @Test("no code tests a command's name instead of a property of its definition")
+    @Test("no code tests a command's name instead of a property of its definition", .long)
     func noComparisons() {
         let files = Repository.swiftFiles.filter { file in
             Self.folders.contains { file.path.hasPrefix("Sources/\($0)/") }

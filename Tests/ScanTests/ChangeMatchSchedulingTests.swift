@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineSearch
+import TestSupport
 import Testing
 
 @testable import GrepvineScan
@@ -27,7 +28,7 @@ struct ChangeMatchSchedulingTests {
     }
 
     @Test(
-        "a hundred patterns are run only on their candidates",
+        "a hundred patterns are run only on their candidates", .long,
         arguments: ["order-N-failed", #"order-N-\w+ed"#, "(?i)ORDER-N-"])
     func literals(_ template: String) {
         fixture.follow((0..<100).map { GrepQuery(template.replacing("N", with: "\($0)")) })

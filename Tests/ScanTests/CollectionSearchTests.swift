@@ -2,6 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -277,7 +278,7 @@ struct CollectionSearchTests {
         #expect(work.skippedBytes > 2 * work.scannedBytes)
     }
 
-    @Test("a search in key order finds collections whose root or chunks are not indexed")
+    @Test("a search in key order finds collections whose root or chunks are not indexed", .long)
     func keyOrder() throws {
         let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 1 << 14)
         for number in 0..<80 {

@@ -109,7 +109,7 @@ struct DecodingTests {
     }
 
     @Test(
-        "base64 within a line is decoded after any prefix, and stays searchable itself",
+        "base64 within a line is decoded after any prefix, and stays searchable itself", .long,
         arguments: ["", "data:text/plain;base64,", "x", "id_", #"to\n"#],
         [ValueEncoding.base64, .base64OfZlib])
     func inline(prefix: String, encoding: ValueEncoding) throws {
@@ -260,7 +260,7 @@ struct DecodingTests {
     }
 
     @Test(
-        "a selective search decodes only its candidates, with an index of bounded size",
+        "a selective search decodes only its candidates, with an index of bounded size", .long,
         arguments: ["needle", "иголка"])
     func index(_ word: String) throws {
         let texts = (0..<400).map {

@@ -2,6 +2,7 @@ import Dispatch
 import Foundation
 import GrepvineDistCore
 import GrepvineSearch
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -115,7 +116,7 @@ struct ParallelSearchTests {
     }
 
     @Test(
-        "workers change neither the hits, nor their order, nor the counts",
+        "workers change neither the hits, nor their order, nor the counts", .long,
         arguments: [false, true], [false, true])
     func sameResults(withIndex: Bool, compresses: Bool) throws {
         let snapshot = Self.fixture(compresses: compresses).snapshot(withIndex: withIndex)

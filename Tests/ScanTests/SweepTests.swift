@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineSearch
+import TestSupport
 import Testing
 
 @testable import GrepvineScan
@@ -75,7 +76,7 @@ struct SweepTests {
         }
     }
 
-    @Test("every spelling is found, but no key or deleted value", arguments: [false, true])
+    @Test("every spelling is found, but no key or deleted value", .long, arguments: [false, true])
     func spellings(compresses: Bool) throws {
         let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 8192, compresses: compresses)
         let keys = Self.populate(fixture)

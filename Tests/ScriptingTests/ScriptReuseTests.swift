@@ -79,7 +79,7 @@ struct ScriptReuseTests {
     }
 
     @Test(
-        "the interpreter is replaced only after a change to shared state or a limit",
+        "the interpreter is replaced only after a change to shared state or a limit", .long,
         arguments: [
             ("return redis.call('incr', 'n')", 1), ("error('no')", 1), ("return (", 1),
             ("for _ in pairs(_G) do end return cjson.encode({math.random()})", 1),

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -13,7 +14,7 @@ struct EscapeTests {
         a/ a␊ a␊\B\t [^\x00-\x7f] ab|7a|n7 a[ab]*\\[a-x]+7 \b\B ^.{9}$ a{9}b\sa \<a\> (?i)Ab\b
         """#.split { $0 == " " || $0 == "\n" }.map(String.init)
 
-    @Test("a line matches exactly if one of its spellings does", arguments: patterns)
+    @Test("a line matches exactly if one of its spellings does", .long, arguments: patterns)
     func agreesWithSpellings(_ pattern: String) throws {
         var query = GrepQuery(pattern)
         query.output = .keys

@@ -10,7 +10,9 @@ import Testing
 struct BlockedClientTests {
     private static let commands = ["BRPOP q 0", "BRPOP other q 0", "BLMOVE q done RIGHT LEFT 0"]
 
-    @Test("clients of all nodes are served in the order in which they blocked", arguments: commands)
+    @Test(
+        "clients of all nodes are served in the order in which they blocked", .long,
+        arguments: commands)
     func order(_ command: String) throws {
         let cluster = DistantCluster("aabc")
         let workers = try [3, 1, 1, 0, 2, 3, 0].map { try cluster.connect(to: $0) }
@@ -27,7 +29,7 @@ struct BlockedClientTests {
         }
     }
 
-    @Test("one push of many elements serves all blocked clients", arguments: commands)
+    @Test("one push of many elements serves all blocked clients", .long, arguments: commands)
     func burst(_ command: String) throws {
         let cluster = DistantCluster("abc")
         let workers = try (0..<60).map { try cluster.connect(to: $0 % 3) }

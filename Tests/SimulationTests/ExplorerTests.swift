@@ -11,7 +11,7 @@ struct ExplorerTests {
         .appendingPathComponent("Schedules")
 
     @Test(
-        "every schedule that once failed passes",
+        "every schedule that once failed passes", .long,
         arguments: try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted())
     func regressions(_ name: String) throws {
         let text = try String(contentsOf: Self.folder.appendingPathComponent(name), encoding: .utf8)

@@ -75,7 +75,7 @@ struct RoundTripTests {
         return table
     }
 
-    @Test("each kind of command costs what the manual says", arguments: ["abc", "aabbcc"])
+    @Test("each kind of command costs what the manual says", .long, arguments: ["abc", "aabbcc"])
     func table(_ zones: String) throws {
         let (cluster, table) = (DistantCluster(zones), try Self.documented())
         let client = try cluster.connect(to: 0)
@@ -210,7 +210,7 @@ struct RoundTripTests {
     }
 
     @Test(
-        "a connection at LOCAL_QUORUM reads its own writes (R4)",
+        "a connection at LOCAL_QUORUM reads its own writes (R4)", .long,
         arguments: [
             (["HSET @ f new"], "HGET @ f", "new"), (["GETDEL @s"], "GET @s", "nil"),
             (["MSET @ new @s new"], "GET @", "new"), (["BRPOP @l 1"], "LLEN @l", "0"),

@@ -6,10 +6,11 @@ import Testing
 
 @Suite("Randomised simulation runs")
 struct SeedTests {
-    @Test("all invariants hold under random faults", arguments: [1, 3, 4] as [UInt64])
-    func invariantsHold(_ seed: UInt64) {
-        let report = Simulation.run(seed: seed)
-        #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+    /// A seed takes up to minutes in the debug build. `make check` runs a hundred, optimised.
+    @Test("all invariants hold under random faults")
+    func invariantsHold() {
+        let report = Simulation.run(seed: 1)
+        #expect(report.violations == [], "replay: grepvine-sim --seed 1")
         #expect(report.succeeded > 20)
         #expect(report.greps > 0 && report.checkedGreps > 0)
     }

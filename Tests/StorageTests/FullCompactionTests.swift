@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -53,7 +54,7 @@ struct FullCompactionTests {
     }
 
     @Test(
-        "spilled records are rewritten within the memory limit, under writes",
+        "spilled records are rewritten within the memory limit, under writes", .long,
         arguments: [CompressionMode.off, .always])
     func spilled(mode: CompressionMode) {
         var random = SeededGenerator(seed: 1)
@@ -72,7 +73,7 @@ struct FullCompactionTests {
     }
 
     @Test(
-        "a full store keeps its values and stays near its size",
+        "a full store keeps its values and stays near its size", .long,
         arguments: [CompressionMode.off, .always])
     func fullMemory(mode: CompressionMode) {
         var random = SeededGenerator(seed: 1)

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -120,7 +121,7 @@ struct PrefixStatisticsTests {
         #expect(largest > 0 && largest < 3 * LocalKeyTotals.maxRecords)
     }
 
-    @Test("no key is counted twice, at whichever step its owner fails")
+    @Test("no key is counted twice, at whichever step its owner fails", .long)
     func failover() throws {
         let cluster = try Self.cluster(keys: 24_000)
         let (test, owner) = (cluster.nodes[0], cluster.nodes[1])

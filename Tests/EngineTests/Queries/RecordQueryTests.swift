@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -12,7 +13,7 @@ struct RecordQueryTests {
     private static let levels = GrepQuery.Consistency.allCases
     private static let orders: [GrepQuery.Order] = [.key, .oldestFirst, .newestFirst]
 
-    @Test("pages end inside documents and between equal clocks", arguments: levels, orders)
+    @Test("pages end inside documents and between equal clocks", .long, arguments: levels, orders)
     func pages(_ level: GrepQuery.Consistency, _ order: GrepQuery.Order) {
         let model = RecordModel(level)
         for number in 0..<9 {
@@ -44,7 +45,7 @@ struct RecordQueryTests {
         }
     }
 
-    @Test("overwrites and late arrivals are found at their times", arguments: [false, true])
+    @Test("overwrites and late arrivals are found at their times", .long, arguments: [false, true])
     func overwrites(isIndexed: Bool) {
         let model = RecordModel(.one, owners: 1)
         model.load(400, length: 800)
@@ -90,7 +91,7 @@ struct RecordQueryTests {
         }
     }
 
-    @Test("all elements of a collection have the time of its last write", arguments: levels)
+    @Test("all elements of a collection have the time of its last write", .long, arguments: levels)
     func collections(_ level: GrepQuery.Consistency) throws {
         let model = RecordModel(level)
         model.load(20)
@@ -136,7 +137,7 @@ struct RecordQueryTests {
         model.checkAll()
     }
 
-    @Test("at QUORUM only the newest version counts", arguments: [0, 1, 2])
+    @Test("at QUORUM only the newest version counts", .long, arguments: [0, 1, 2])
     func staleReplica(_ stale: Int) {
         let model = RecordModel(.quorum)
         model.load(100)
@@ -160,7 +161,7 @@ struct RecordQueryTests {
     }
 
     @Test(
-        "an owner that fails or stalls between batches changes no result", arguments: levels,
+        "an owner that fails or stalls between batches changes no result", .long, arguments: levels,
         [false, true])
     func failover(_ level: GrepQuery.Consistency, isStalled: Bool) {
         let values = (1000..<1400).map { "\($0)" + String(repeating: ".", count: 3000) }

@@ -187,7 +187,7 @@ struct ComputeCommandTests {
         #expect(stored.reply == .ok)
     }
 
-    @Test("a node keeps only as many \"not found\" results as its memory limit allows")
+    @Test("a node keeps only as many \"not found\" results as its memory limit allows", .long)
     func limit() throws {
         let cluster = try Self.cluster { $0.limits.maxMemory = 4 << 20 }
         let result = ComputeCommand.NotFound(

@@ -30,7 +30,7 @@ struct EvictionRoleTests {
     }
 
     @Test(
-        "a hit is reported to the other owners, and a miss or a write is not (E2)",
+        "a hit is reported to the other owners, and a miss or a write is not (E2)", .long,
         arguments: [
             ("GET k", true), ("STRLEN k", true), ("MGET k absent", true), ("GET absent", false),
             ("HSET absent f v", false), ("SET k w", false),

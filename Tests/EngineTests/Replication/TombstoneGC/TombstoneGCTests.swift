@@ -45,7 +45,7 @@ struct TombstoneGCTests {
         #expect(try client.value("GET k7").text == "new")
     }
 
-    @Test("expired values are purged like tombstones (T4)")
+    @Test("expired values are purged like tombstones (T4)", .long)
     func expired() throws {
         let client = TestRedisClient(test)
         for key in 0..<10 { #expect(try client.value("SET k\(key) v PX 5000") == .simple("OK")) }

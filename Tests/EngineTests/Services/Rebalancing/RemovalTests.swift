@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
@@ -46,7 +47,7 @@ struct RemovalTests {
     }
 
     @Test(
-        "quorums intersect the earlier ones, or the removal is refused (M5)",
+        "quorums intersect the earlier ones, or the removal is refused (M5)", .long,
         arguments: 2...7, [false, true])
     func intersection(replicas: Int, isOneByOne: Bool) throws {
         let (start, majority) = (
