@@ -29,7 +29,7 @@ private struct TopologyFields {
 
     func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
-        writer.writeArray(count: 10)
+        writer.writeArray(count: 11)
         writer.write("vines")
         writer.write(Self.members[0].id)
         for epochOrReplicas in [5, 1] { writer.write(count: epochOrReplicas) }
@@ -42,6 +42,8 @@ private struct TopologyFields {
         var settings = ClusterSettings()
         settings.version = 1
         writer.write(binary: settings.wireBytes)
+        writer.writeArray(count: changedAt.count)
+        for epoch in changedAt { writer.write(epoch) }
         return writer.bytes
     }
 
@@ -49,7 +51,7 @@ private struct TopologyFields {
         let moves = [partition: PartitionMove(source: source, destination: destination)]
         let stale: [UInt16: Int] = staleOwners.map { [9: $0] } ?? [:]
         let resets: [UInt16: HybridTimestamp] = [:]
-        let fields: [any WireValue] = [moves, changedAt, stale, resets, hasPlan]
+        let fields: [any WireValue] = [moves, [UInt64](), stale, resets, hasPlan]
         let plan: [any WireValue] = [
             target, targetLengths, origin, Self.ones, originReplicas, originWeights, 1, 1024,
             UInt64(4), false,

@@ -5,7 +5,7 @@ extension ClusterSettings: WireMessage {}
 
 extension Topology: MsgpackMessage {
     package func write(to writer: inout MsgpackWriter) {
-        writer.writeArray(count: 10)
+        writer.writeArray(count: 11)
         writer.write(cluster)
         writer.write(clusterID)
         writer.write(epoch)
@@ -16,12 +16,17 @@ extension Topology: MsgpackMessage {
         writer.write(binary: PackedUInt16.encode(owners.lengths))
         writer.writeArray(count: members.count)
         for member in members { writer.write(member.process) }
+        // Every move sends a topology, and at eight bytes each, these epochs would be half of it.
+        var rebalance = rebalance
+        let changedAt = exchange(&rebalance.changedAt, with: [])
         rebalance.write(to: &writer)
         settings.write(to: &writer)
+        writer.writeArray(count: changedAt.count)
+        for epoch in changedAt { writer.write(epoch) }
     }
 
     package static func read(from reader: inout MsgpackReader) throws(MsgpackError) -> Topology {
-        try reader.enterArray(exactly: 10)
+        try reader.enterArray(exactly: 11)
         let (cluster, clusterID) = (try reader.readString(), try reader.readNodeID())
         let (epoch, replicas) = (try reader.readUInt(), try reader.readCount())
         var members = try reader.readList { (reader) throws(MsgpackError) in try reader.readMember()
@@ -30,8 +35,11 @@ extension Topology: MsgpackMessage {
         let owners = OwnerTable(indexes: indexes, lengths: try reader.readPackedNumbers())
         try reader.enterArray(exactly: members.count)
         for index in members.indices { members[index].process = try reader.readString() }
-        let rebalance = try RebalanceState.read(from: &reader)
+        var rebalance = try RebalanceState.read(from: &reader)
         let settings = try ClusterSettings.read(from: &reader)
+        rebalance.changedAt = try reader.readList { (reader) throws(MsgpackError) in
+            try reader.readUInt()
+        }
         // Each of these is incremented later.
         let counters: [UInt64] = [epoch, settings.version] + members.map(\.bootEpoch)
         guard counters.allSatisfy({ $0 <= Int64.max }) else { throw .invalid("63-bit epochs") }
