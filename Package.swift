@@ -96,7 +96,7 @@ let package = Package(
         library("DistCore", safe: true, with: clientFlags),
         library("JSON", ["GrepvineDistCore"], with: requestFlags),
         library(
-            "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CMsgpack", "CVectors"],
+            "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CVectors"],
             with: requestFlags),
         library(
             "DataTypes", safe: true,
@@ -106,7 +106,8 @@ let package = Package(
         library("Compression", ["CCompression", "CZlib"]),
         library(
             "Search", safe: true,
-            ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"]),
+            ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"],
+            with: uncheckedAccess),
         // Edges: memory and sockets.
         library(
             "Storage", ["GrepvineDistCore", "GrepvineCompression", "CPOSIX", "CLinux"],

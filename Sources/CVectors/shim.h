@@ -56,3 +56,8 @@ static inline long grepvine_offset_of(const void *start, uint8_t byte, long coun
     const char *found = __builtin_memchr(start, byte, count);
     return found ? found - (const char *)start : count;
 }
+
+// Whether two ranges have the same bytes. With a constant `count`, this compares whole words.
+static inline _Bool grepvine_are_equal(const void *first, const void *second, long count) {
+    return __builtin_memcmp(first, second, count) == 0;
+}

@@ -108,6 +108,7 @@ extension GrepQuery: CustomStringConvertible {
         case .rawValues: "grep --raw \(pattern.debugDescription)\(scope)"
         case .keys: "grep --keys \(pattern.debugDescription)\(scope)"
         case .unreadableValues: "grep --unreadable\(scope)"
+        case .unrecognizedValues: "grep --unrecognized\(scope)"
         }
     }
 }

@@ -5,7 +5,7 @@
     /// The length of the value's text in bytes.
     package let size: Int
     /// For a string, whether it has an escape sequence.
-    let hasEscape: Bool
+    package let hasEscape: Bool
     /// The number of strings that were decoded to reach the text. Children inherit it.
     package var stringDepth: UInt8 = 0
 
@@ -33,6 +33,14 @@
     package func range(in text: UnsafeRawBufferPointer) -> Range<Int>? {
         let offset = unsafe Int(bitPattern: start) - Int(bitPattern: text.baseAddress)
         return (0..<text.count).contains(offset) ? offset..<offset + size : nil
+    }
+
+    /// Returns the value at a range of this one's text. The caller knows that one lies there.
+    package func part(_ range: Range<Int>) -> JSONNode {
+        precondition(range.lowerBound >= 0 && range.upperBound <= size, "outside the text")
+        return unsafe JSONNode(
+            start: start + range.lowerBound, size: range.count, hasEscape: false,
+            stringDepth: stringDepth)
     }
 
     /// The value, or nil for a container.

@@ -29,8 +29,9 @@ package struct JSONPathMatcher: Sendable {
         var path = 0
     }
 
-    /// The final states that still need values, and the outcome if the pass ends early.
-    private typealias Progress = (pending: UInt64, failure: Outcome)
+    /// The final states that still need values, the outcome if the pass ends early, and the
+    /// argument of `walk`.
+    private typealias Progress = (pending: UInt64, failure: Outcome, mayBeEncoded: Bool)
 
     private var states: [State] = []
     private var texts: [UInt8] = []
@@ -45,10 +46,10 @@ package struct JSONPathMatcher: Sendable {
     private var inherited: UInt64 = 0
     /// A bit for the length of each name in a step, modulo 64.
     private var nameLengths: UInt64 = 0
-    private let mayHoldDocument: @Sendable (JSONNode) -> Bool
+    private let mayHoldDocument: @Sendable (JSONNode, _ mayBeEncoded: Bool) -> Bool
 
     /// - Parameter mayHoldDocument: Tests a string to which a step is applied.
-    package init(mayHoldDocument: @escaping @Sendable (JSONNode) -> Bool) {
+    package init(mayHoldDocument: @escaping @Sendable (JSONNode, _ mayBeEncoded: Bool) -> Bool) {
         self.mayHoldDocument = mayHoldDocument
     }
 
@@ -94,12 +95,15 @@ package struct JSONPathMatcher: Sendable {
 
     /// Calls `isLast` for each value that a path selects and that satisfies its condition, until it
     /// returns true for that path. The rest of the document has not been checked at that time.
+    ///
+    /// - Parameter mayBeEncoded: Whether a descendant step must expect more than JSON in a string.
     @inline(never)
-    package func walk(_ document: UnsafeRawBufferPointer, _ isLast: (_ path: Int, JSONNode) -> Bool)
-        -> Outcome
-    {
+    package func walk(
+        _ document: UnsafeRawBufferPointer, mayBeEncoded: Bool,
+        _ isLast: (_ path: Int, JSONNode) -> Bool
+    ) -> Outcome {
         var cursor = unsafe JSONCursor(document)
-        var progress: Progress = (finals, .invalid)
+        var progress: Progress = (finals, .invalid, mayBeEncoded)
         let isValid = visitValue(
             &cursor, in: initials, maxDepth: JSONNode.maxDepth, &progress, isLast)
         return isValid && cursor.finish() ? .complete : progress.failure
@@ -122,11 +126,15 @@ package struct JSONPathMatcher: Sendable {
             }
             : cursor.skipValue(maxDepth: maxDepth)
         guard isValid else { return false }
-        if set & ~(finals | inherited) != 0, first == UInt8(ascii: "\""),
-            mayHoldDocument(cursor.node(from: start))
-        {
-            progress.failure = .undecided
-            return false
+        if set & ~finals != 0, first == UInt8(ascii: "\"") {
+            // JSON within a string has no name for a descendant step unless it has escapes.
+            let mayBeEncoded = progress.mayBeEncoded || set & ~(finals | inherited) != 0
+            if mayBeEncoded || cursor.hasEscape,
+                mayHoldDocument(cursor.node(from: start), mayBeEncoded)
+            {
+                progress.failure = .undecided
+                return false
+            }
         }
         let finished = filter(set & progress.pending) { state in
             holds(state, first, start..<cursor.index, cursor)

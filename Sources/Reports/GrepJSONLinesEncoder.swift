@@ -201,6 +201,9 @@ package struct GrepJSONLinesEncoder {
             json.member("bytes_searched", summary.bytesSearched)
             json.member("unreadable_values", summary.unreadableValues)
             json.member("untested_values", summary.untestedValues)
+            if summary.unrecognizedValues > 0 {
+                json.member("unrecognized_values", summary.unrecognizedValues)
+            }
             if summary.untimedValues > 0 { json.member("untimed_values", summary.untimedValues) }
             if grouping != nil { json.member("ungrouped", summary.ungrouped) }
             json.member("elapsed_ms", elapsed.wholeMilliseconds)

@@ -7,7 +7,8 @@ extension GrepOption {
         prefix, glob, database, contentType, jsonPath, and, not, newerThan, olderThan, sort,
         sortReverse, timeField, timestamps, fields, total, countBy, fixed, ignoreCase, word, invert,
         count, files, raw,
-        keyNames, unreadable, context, before, after, maxCount, limit, maxBytes, maxReplyBytes,
+        keyNames, unreadable, unrecognized, context, before, after, maxCount, limit, maxBytes,
+        maxReplyBytes,
         cursor, consistency, atLeast, timeout,
     ]
 
@@ -118,6 +119,11 @@ extension GrepOption {
         mcp: Spelling("unreadable", note: "The pattern must be empty."), .selection,
         .flag { ($0.query.target, $0.query.output) = (.unreadableValues, .keys) },
         "List the keys whose compressed values cannot be searched in full, instead of searching.")
+    package static let unrecognized = GrepOption(
+        "unrecognized", flag: "unrecognized",
+        mcp: Spelling("unrecognized", note: "The pattern must be empty."), .selection,
+        .flag { ($0.query.target, $0.query.output) = (.unrecognizedValues, .keys) },
+        "List the binary values of unknown format, which may hide a match, instead of searching.")
     package static let context = GrepOption(
         "context", flag: contextFlag("context", "C"), mcp: Spelling("context", max: 10), .output,
         .number(contextLines) { ($0.query.contextBefore, $0.query.contextAfter) = ($1, $1) },

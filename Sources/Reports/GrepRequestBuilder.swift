@@ -33,7 +33,7 @@ package struct GrepRequestBuilder {
             set(&self)
             guard target == .values || target == query.target else {
                 throw GrepOptionError(
-                    "raw values, key names and unreadable values are mutually exclusive")
+                    "raw values, key names, and lists of values are mutually exclusive")
             }
         case .number(let range, let set):
             guard let number = Int(String(decoding: value ?? [], as: UTF8.self)) else {
@@ -91,7 +91,8 @@ package struct GrepRequestBuilder {
     /// of a request with `db` becomes a prefix of stored keys.
     package func validated() throws(GrepOptionError) -> GrepRequestBuilder {
         let exclusive: [(GrepOption, GrepOption)] = [
-            (.count, .files), (.count, .unreadable), (.context, .before), (.context, .after),
+            (.count, .files), (.count, .unreadable), (.count, .unrecognized), (.context, .before),
+            (.context, .after),
             (.sort, .sortReverse), (.total, .countBy),
         ]
         for (one, other) in exclusive where has(one) && has(other) {

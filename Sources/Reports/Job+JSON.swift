@@ -16,7 +16,10 @@ extension Job {
         json.member("updated", updatedAt.rfc3339)
         json.members(
             of: counts, except: ["lines"],
-            renaming: ["unreadable": "unreadable_values", "untested": "untested_values"])
+            renaming: [
+                "unreadable": "unreadable_values", "untested": "untested_values",
+                "unrecognized": "unrecognized_values",
+            ])
         if case .grep(let work) = specification {
             json.member("expected", work.expectedCount)
         } else {

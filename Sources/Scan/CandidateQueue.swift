@@ -12,7 +12,8 @@ struct Candidate {
     let forms: ValueForms?
     /// The `ValueScreen.identity` of the screen that has found `first`; 0 if none has.
     var screen: UInt32 = 0
-    /// The record's position in the index, if only some slices of its value may match.
+    /// The record's position in the index, if only some slices of its value may match, or if its
+    /// format is unknown.
     var slicedDocument: UInt32?
 }
 

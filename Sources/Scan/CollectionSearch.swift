@@ -48,14 +48,14 @@ struct CollectionSearch {
 
     /// Appends the hit, or returns false if there is none or a chunk is missing. The node has
     /// reported the partition of a missing chunk before the search started. If an element is
-    /// unreadable or untested, there is a hit even without matching lines.
+    /// one that the summary counts, there is a hit even without matching lines.
     ///
     /// - Parameter count: Receives each selected document, if the query counts by a JSON path.
     /// - Parameter candidates: The keys of the only chunks that may match, or nil to search all.
     mutating func run(
         _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<GrepvineKey>?,
         into hits: inout HitList,
-        count: ([UInt8]?) -> Void = { _ in }
+        count: (DocumentText?) -> Void = { _ in }
     ) -> Bool {
         let limit = matcher.maxHits(after: position)
         let resumeLine = position?.line ?? 0
@@ -74,6 +74,9 @@ struct CollectionSearch {
         }
         if hit.matchingLines > 0, !passesAsWhole(&matcher, &locator, count) {
             (hit.matchingLines, hit.matches, selected) = (0, 0, [])
+        }
+        if hit.matchingLines > 0 && !query.target.isListing || hit.encodings.isUnreadable {
+            hit.encodings.remove(.unrecognized)
         }
         guard hit.matchingLines > 0 || hit.encodings.isReported,
             selected.isEmpty || collectLines(&matcher, &locator), !matcher.isStopped
@@ -112,7 +115,7 @@ struct CollectionSearch {
     private mutating func select(
         from decoded: DecodedElements, of part: CollectionReader.Part, upTo limit: Int,
         _ matcher: inout LineMatcher,
-        _ count: ([UInt8]?) -> Void
+        _ count: (DocumentText?) -> Void
     ) {
         let offsets = matcher.matchingLineOffsets(in: decoded.text)
         var next = 0
@@ -125,9 +128,17 @@ struct CollectionSearch {
             }
             let entry = entry(element, of: decoded)
             let found = text(of: entry, &matcher)
-            let encodings = found?.text.encodings ?? []
-            hit.encodings.formUnion(encodings.intersection(.unreadable))
-            let isSelected = selects(isMatch: found?.isMatch ?? (next > first), encodings)
+            var encodings = found?.text.encodings ?? []
+            if forms == .encoded, matcher.reported.contains(.unrecognized),
+                decoded.isUnrecognized(element, entry.value)
+            {
+                encodings.insert(.unrecognized)
+            }
+            hit.encodings.formUnion(encodings.intersection(matcher.reported))
+            let isSelected =
+                query.target.isListing
+                ? !encodings.isDisjoint(with: matcher.reported)
+                : selects(isMatch: found?.isMatch ?? (next > first), encodings)
             guard isSelected || query.output == .keysWithoutMatch else { continue }
             if query.output == .keysWithoutMatch, entry.value?.exceedsTranscodingLimit == true {
                 hit.encodings.insert(.oversized)
@@ -197,7 +208,8 @@ struct CollectionSearch {
 
     /// Returns whether a collection with a hit passes the tests that need all of its elements.
     private mutating func passesAsWhole(
-        _ matcher: inout LineMatcher, _ locator: inout RecordLocator, _ count: ([UInt8]?) -> Void
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator,
+        _ count: (DocumentText?) -> Void
     ) -> Bool {
         var passes: Bool?
         if reader.type == .hash {
@@ -206,7 +218,7 @@ struct CollectionSearch {
                 return true
             }
             let document = documentOfHash(&matcher, &locator)
-            passes = matcher.testPath(on: document, isFields: true)
+            passes = matcher.testPath(on: document)
             if passes == true, countsValues { count(document) }
             if passes == true, !query.fields.isEmpty {
                 let object = object(of: document, &matcher)
@@ -222,9 +234,9 @@ struct CollectionSearch {
     }
 
     /// Returns the query's fields of a hash or an element; nil if it is not a document.
-    private func object(of document: [UInt8]?, _ matcher: inout LineMatcher) -> [UInt8]? {
-        let isFields = reader.type == .hash || reader.type == .stream
-        return document?.withUnsafeBytes { matcher.projection?.object(of: $0, isFields: isFields) }
+    private func object(of document: DocumentText?, _ matcher: inout LineMatcher) -> [UInt8]? {
+        guard let document else { return nil }
+        return document.json.withUnsafeBytes { matcher.projection?.object(of: $0, document.kind) }
     }
 
     private mutating func allPass(_ matcher: inout LineMatcher, _ locator: inout RecordLocator)
@@ -242,22 +254,25 @@ struct CollectionSearch {
     /// Returns nil if the hash is too large, or could not be read to its end.
     private mutating func documentOfHash(
         _ matcher: inout LineMatcher, _ locator: inout RecordLocator
-    ) -> [UInt8]? {
+    ) -> DocumentText? {
         var object = FieldObject()
         for index in reader.parts.indices {
             guard let decoded = decode(index, &matcher, &locator) else { return nil }
             object.add(decoded.elements, of: decoded)
             guard object.json.count <= DecodedValue.maxBytes else { return nil }
         }
-        return object.json
+        return DocumentText(object.json, .fields)
     }
 
-    /// Returns the document of an element that is not a hash's, before its syntax is checked.
-    private func document(of entry: Entry) -> [UInt8]? {
+    /// Returns the document of an element that is not a hash's.
+    private func document(of entry: Entry) -> DocumentText? {
         let (element, part, value) = entry
-        if reader.type == .stream { return FieldObject([element], of: part).json }
-        if let value { return value.content }
-        return Array(part.text[element.range].prefix(part.columns(of: element)[0].count))
+        if reader.type == .stream {
+            return DocumentText(FieldObject([element], of: part).json, .fields)
+        }
+        if let value { return value.documentText }
+        let column = part.text[element.range].prefix(part.columns(of: element)[0].count)
+        return DocumentText(Array(column), .json)
     }
 
     /// Returns whether an element passes the filter on its own; nil if it cannot be tested.
@@ -268,12 +283,11 @@ struct CollectionSearch {
             entry.value.map { !matcher.pollStop() && matcher.meetsConditions(decoded: $0) }
             ?? entry.part.withBytes(of: entry.element) { matcher.meetsConditions($0) }
         guard isMet, query.filter.jsonPath != nil else { return isMet }
-        return matcher.testPath(on: document(of: entry), isFields: reader.type == .stream)
+        return matcher.testPath(on: document(of: entry))
     }
 
     private func selects(isMatch: Bool, _ encodings: GrepEncodings) -> Bool {
-        if query.target == .unreadableValues { return encodings.isUnreadable }
-        return query.options.inverted ? !isMatch && !encodings.isUnreadable : isMatch
+        query.options.inverted ? !isMatch && !encodings.isUnreadable : isMatch
     }
 
     /// Adds the selected elements and their context to the hit. Returns false if that failed.

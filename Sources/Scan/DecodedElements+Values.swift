@@ -15,6 +15,16 @@ extension DecodedElements {
         }
     }
 
+    /// Returns whether a column of an element is binary data of unknown format.
+    ///
+    /// - Parameter value: The element's `decodedValue`.
+    func isUnrecognized(_ element: Element, _ value: DecodedValue?) -> Bool {
+        if let value { return value.problems == .unrecognized }
+        return withBytes(of: element) { bytes in
+            columns(of: element).contains { UnsafeRawBufferPointer(rebasing: bytes[$0]).isBinary }
+        }
+    }
+
     func withBytes<Result>(of element: Element, _ body: (UnsafeRawBufferPointer) -> Result)
         -> Result
     {
@@ -29,33 +39,47 @@ extension RecordView {
         return holdsElements ? ValueForms(ofStoredElements: value) : ValueForms(of: value)
     }
 
-    /// Returns the decoded text of an encoded string, or all forms of a collection's elements.
-    /// `hasDocument` says whether the record is an object or array, and the index sees its text.
-    func textToIndex() -> (text: [UInt8], isComplete: Bool, hasDocument: Bool) {
+    /// What the index holds of a record, apart from the stored bytes of a string.
+    struct IndexedText {
+        /// The decoded text of an encoded string, or all forms of a collection's elements.
+        var text: [UInt8] = []
+        var isComplete = true
+        /// Whether the record is an object or array, and the index sees all that a path can.
+        var hasDocument = false
+        var isUnrecognized = false
+    }
+
+    func textToIndex() -> IndexedText {
         guard holdsElements else {
             let decoded = DecodedValue(value)
             var text = decoded.textToIndex
             let hasDocument =
                 decoded.content?.withUnsafeBytes(JSONFilter.resemblesJSON) == true
                 && decoded.appendEmbeddedDocuments(to: &text)
-            return (text, decoded.failures.isEmpty, hasDocument)
+            return IndexedText(
+                text: text, isComplete: decoded.failures.isEmpty, hasDocument: hasDocument,
+                isUnrecognized: decoded.problems == .unrecognized)
         }
-        var (text, work) = ([UInt8](), 0)
         let isEncoded = valueForms == .encoded
-        let isPlainHash = contentType == .hash && !isEncoded
+        var (result, work) = (IndexedText(hasDocument: contentType == .hash && !isEncoded), 0)
         for elements in DecodedElements.readings(of: Array(value), contentType) {
-            text += elements.text
-            if isPlainHash { text += FieldObject(elements.elements, of: elements).json }
+            result.text += elements.text
+            if result.hasDocument {
+                result.text += FieldObject(elements.elements, of: elements).json
+            }
             for element in elements.elements where isEncoded {
-                guard let decoded = elements.decodedValue(of: element) else { continue }
-                // Such a record is a candidate for every search, and needs no trigrams.
+                let decoded = elements.decodedValue(of: element)
+                if elements.isUnrecognized(element, decoded) { result.isUnrecognized = true }
+                guard let decoded else { continue }
+                // Such a record is a candidate for every search, and needs no trigrams. Its
+                // further elements may be of any format.
                 guard decoded.failures.isEmpty, work < DecodedValue.maxBytes else {
-                    return ([], false, false)
+                    return IndexedText(isComplete: false, isUnrecognized: true)
                 }
-                text += decoded.textToIndex
+                result.text += decoded.textToIndex
                 work += decoded.size
             }
         }
-        return (text, true, isPlainHash)
+        return result
     }
 }

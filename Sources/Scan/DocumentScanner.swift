@@ -8,12 +8,15 @@ struct MatchedDocument {
     /// alive as long as the task.
     let record: RecordView
     /// The number of matching lines, or 1 when the query does not count lines. It is 0 for a string
-    /// that the index knows to be unreadable and without a match.
+    /// without a match that the summary counts.
     let lineCount: Int
     /// The forms of a string to search again for its hit; nil if the stored bytes suffice.
     var forms: ValueForms?
     /// Whether the value is a single line, which the query selects as it is stored.
     var isOneLine = false
+    /// The encodings of a serialized value that was read in place, or the reason for which the
+    /// summary counts a value; otherwise empty.
+    var encodings: GrepEncodings = []
     /// See `GrepQuery.Order.rank`. `DocumentScanner.place` sets it.
     var rank: UInt64 = 0
 }
@@ -40,10 +43,17 @@ struct DocumentScanner {
     private var times: RecordTimeReader?
     private var collections = CollectionCandidates()
     private var locator: RecordLocator
+    /// Shared by the copies of a forked search, which take turns on one thread.
+    private var serialized = SerializedValue()
+    /// Whether the index knows that the values which are being inspected are all readable.
+    var areReadable = false
+    private let reportsUnrecognized: Bool
+    /// Whether a hit has only a key and a number of lines.
+    private let omitsLines: Bool
     var work = SearchStats()
     /// The bytes that compression saves in the indexed records and in those visited without index.
     var savedBytes = 0
-    /// The forms of the last value for which `inspect` had to probe.
+    /// The forms of the last text for which `inspect` had to probe.
     var probedForms: ValueForms?
     /// The serial number of a corrupt segment. When set, matches may be missing.
     var corruptSegment: UInt64? { corruptScannedSegment ?? locator.corruptSegment }
@@ -113,7 +123,8 @@ struct DocumentScanner {
         let isCostly = [matcher.hasCostlyPath, counter.hasCostlyPath].contains(true)
         pathCost = isCostly ? Self.pollInterval / 4 : 0
         elementPrefilter = matcher.elementPrefilter
-        usesScreen = !ignoresValues && target != .unreadableValues
+        usesScreen = !ignoresValues && !target.isListing
+        reportsUnrecognized = matcher.reported.contains(.unrecognized)
         isSampling = !task.query.selectsEveryDocument
         locator = RecordLocator(task.snapshot, copiesDictionaries: isHelper)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
@@ -122,6 +133,7 @@ struct DocumentScanner {
         countsInPlace =
             task.query.sumsAtOwners && isText
             && (counter.readsLines || output == .lineCounts || output == .keys)
+        omitsLines = output == .lineCounts || output == .keys
         countsMatchesInPlace = countsInPlace && counter.readsLines
         maxLines = min(
             output == .lineCounts && !counter.readsValues ? .max : 1,
@@ -245,20 +257,28 @@ struct DocumentScanner {
         guard let original = locator.original(of: record) else { return nil }
         let forms = decodesValues ? candidate.forms ?? probe(original) : .plain
         let value = original.value
-        if target == .unreadableValues, forms != .encoded { return nil }
+        if target.isListing, forms != .encoded {
+            return record.holdsElements ? nil : unrecognized(record, value)
+        }
         if record.holdsElements { return inspectElements(record, value, forms) }
         work.documents += 1
-        if forms == .encoded {
-            return needsDecoding(value, slices)
-                ? MatchedDocument(record: record, lineCount: 1, forms: forms) : nil
-        }
+        if forms == .encoded { return inspectEncoded(record, value, slices) }
         if isSampling { sample.add(value) }
         // The offset of another prefilter's candidate says nothing about those of this one.
         var first = candidate.first
         if case .possible? = first, candidate.screen != screen.identity {
             first = slices == nil ? screen.firstMatch(in: value, forms) : .possible(0)
         }
-        return inspectString(record, value, forms, first, slices)
+        return inspectString(record, value, forms, first, slices) ?? unrecognized(record, value)
+    }
+
+    /// Returns a string without encodings if the search reports it for its unknown format.
+    private func unrecognized(_ record: RecordView, _ value: UnsafeRawBufferPointer)
+        -> MatchedDocument?
+    {
+        guard reportsUnrecognized, value.isBinary else { return nil }
+        return MatchedDocument(
+            record: record, lineCount: target.isListing ? 1 : 0, encodings: .unrecognized)
     }
 
     /// - Parameter first: The result of the screen.
@@ -322,7 +342,7 @@ struct DocumentScanner {
             guard times?.admits(time) == true else { return }
         }
         guard counter.readsLines else {
-            return counter.add(record, value: value, at: time, count: lines)
+            return counter.add(record, value: value, isPlain: true, at: time, count: lines)
         }
         counter.addMatches(inLine: value, &matcher)
     }
@@ -369,7 +389,8 @@ struct DocumentScanner {
 
     private mutating func probe(_ record: RecordView) -> ValueForms {
         let forms = record.valueForms
-        probedForms = forms
+        // The screen passes over a value whose forms are known, and would hide a binary one.
+        probedForms = forms == .encoded || record.value.isBinary ? nil : forms
         return forms
     }
 
@@ -384,6 +405,7 @@ struct DocumentScanner {
     mutating func trimBuffers() {
         matcher.trimBuffers()
         locator.decompressor.trim()
+        serialized = SerializedValue()
     }
 
     private mutating func inspectKey(of record: RecordView) -> MatchedDocument? {
@@ -410,20 +432,61 @@ struct DocumentScanner {
         return slices.contains { matcher.respell(.init(rebasing: value[$0]), isProbe: true) != nil }
     }
 
-    /// Returns whether an encoded string may have a hit or is unreadable.
+    /// Returns an encoded string if it may have a hit, or if the summary counts it.
     @inline(never)
-    private mutating func needsDecoding(_ value: UnsafeRawBufferPointer, _ slices: [Range<Int>]?)
-        -> Bool
-    {
+    private mutating func inspectEncoded(
+        _ record: RecordView, _ value: UnsafeRawBufferPointer, _ slices: [Range<Int>]?
+    ) -> MatchedDocument? {
+        let candidate = MatchedDocument(record: record, lineCount: 1, forms: .encoded)
         if let slices {
-            return countLines(in: slices, of: value) > 0
+            let mayMatch =
+                countLines(in: slices, of: value) > 0
                 || hasOtherSpelling(value, slices, isMatch: nil)
+            return mayMatch ? candidate : nil
         }
-        if matcher.rulesOut(serialized: value) { return false }
-        let decoded = DecodedValue(value)
-        work.scannedBytes += UInt64(decoded.size)
-        bytesUntilPoll -= decoded.failures.isEmpty ? decoded.size : Self.pollInterval
-        return !decoded.failures.isEmpty || matcher.textToSearch(in: decoded) != nil
+        let serialized = serialized
+        guard serialized.read(value),
+            let isHit = matcher.selects(serialized, isReadable: areReadable)
+        else {
+            let decoded = serialized.decoded()
+            count(decoded: decoded.size)
+            if !decoded.failures.isEmpty { bytesUntilPoll -= Self.pollInterval }
+            let isReported = !decoded.problems.isDisjoint(with: matcher.reported)
+            return isReported || matcher.textToSearch(in: decoded) != nil ? candidate : nil
+        }
+        count(decoded: serialized.decodedBytes)
+        guard isHit, maxLines > 0 else { return nil }
+        // The matches of a pattern in a line may need its other spellings.
+        guard omitsLines || task.query.pattern.isEmpty else { return candidate }
+        guard countsInPlace, !hasTimeField else {
+            return MatchedDocument(record: record, lineCount: 1, encodings: serialized.encodings)
+        }
+        counter.add(record, serialized)
+        return nil
+    }
+
+    /// Appends the hit of a match that has `encodings`. Returns false if it has none.
+    mutating func appendHit(
+        of match: MatchedDocument, after position: GrepPosition?, to hits: inout HitList
+    ) -> Bool {
+        let record = match.record
+        guard match.lineCount > 0, !omitsLines else {
+            hits.append(
+                key: record.key, version: record.version, matchingLines: match.lineCount,
+                encodings: match.encodings)
+            return true
+        }
+        guard let value = text(of: record), serialized.read(value),
+            let json = serialized.wholeJSON()
+        else { return false }
+        return matcher.search(
+            json.bytes, key: record.key, version: record.version, after: position,
+            hasPassedFilter: true, encodings: match.encodings, into: &hits)
+    }
+
+    private mutating func count(decoded bytes: Int) {
+        work.scannedBytes += UInt64(bytes)
+        bytesUntilPoll -= bytes
     }
 
     private mutating func countLines(
@@ -501,7 +564,7 @@ struct DocumentScanner {
             reader, task.query, at: task.time, after: task.position(for: record))
         let isHit = search.run(
             &matcher, &locator, candidates: wasScanned ? collections.chunks : nil, into: &hits
-        ) { counter.add(document: $0, isFields: reader.type == .hash || reader.type == .stream) }
+        ) { counter.add(document: $0) }
         // Elements without a hit must not be sent with the next document.
         if !isHit, task.query.consistency == .quorum { counter.table.removeAll() }
         if !wasScanned || countsChunksWhenSearched {

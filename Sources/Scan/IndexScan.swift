@@ -72,6 +72,7 @@ struct IndexScan {
         _ matches: inout [MatchedDocument], in segment: borrowing SegmentSnapshot,
         _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
+        scanner.areReadable = index.isAllReadable
         if !isWindowOpen {
             if excessMisses ?? 0 > max(Self.maxWindowSize, index.documentCount / 128) {
                 sweep(segment, &scanner, poll)
@@ -105,7 +106,9 @@ struct IndexScan {
         from segment: borrowing SegmentSnapshot, _ scanner: inout DocumentScanner
     ) -> Int {
         let (decodesValues, usesSlices) = (scanner.decodesValues, scanner.requiresMatchingLine)
-        let (window, matching) = (window, candidates.matching)
+        let (window, matching, unrecognized) = (
+            window, candidates.matching, candidates.unrecognized?.all
+        )
         let (dead, isCold) = (segment.dead, segment.isCold)
         var (next, loaded, blocks) = (position, loaded, 0)
         // The ranges have only keys with the prefix, apart from chunks, which are not strings.
@@ -126,6 +129,7 @@ struct IndexScan {
                 let isSliced =
                     document.attributes.isSliced && usesSlices
                     && (forms != .encoded || !matching.contains(Int(document.number)))
+                    || unrecognized?.contains(Int(document.number)) == true
                 let isCovered = step.visit(
                     record, forms: forms, slicedDocument: isSliced ? document.number : nil,
                     of: segment, &scanner)
@@ -146,6 +150,9 @@ struct IndexScan {
         let share = Double(before) / Double(index.blockCount)
         guard let sweep = SegmentSweep(segment, share: share, &scanner) else { return }
         if !sweep.narrow(&candidates.blocks, of: index, poll) { excessMisses = 0 }
+        if let unrecognized = candidates.unrecognized {
+            candidates.blocks.formUnion(unrecognized.all)
+        }
         // The documents that remain are counted when they are read.
         let removed = before - candidates.blocks.count
         scanner.count(swept: index.segmentBytes / index.blockCount * removed)
@@ -181,6 +188,14 @@ struct IndexScan {
         guard let number = candidate.slicedDocument.map(Int.init) else {
             return scanner.inspect(candidate, of: segment)
         }
+        if let (all, possible) = candidates.unrecognized, all.contains(number) {
+            if possible.contains(number) || candidate.record.holdsElements {
+                return scanner.inspect(candidate, of: segment, slices: nil)
+            }
+            let lines = scanner.task.query.target.isListing ? 1 : 0
+            return MatchedDocument(
+                record: candidate.record, lineCount: lines, encodings: .unrecognized)
+        }
         let slices = candidateSlices(of: number, length: candidate.record.valueLength)
         scanner.work.candidateBlocks += UInt64(slices?.count ?? 1)
         if slices?.isEmpty != true,
@@ -191,7 +206,7 @@ struct IndexScan {
         guard candidate.forms == .encoded, candidates.unreadable?.contains(number) == true else {
             return nil
         }
-        return MatchedDocument(record: candidate.record, lineCount: 0)
+        return MatchedDocument(record: candidate.record, lineCount: 0, encodings: .unreadable)
     }
 
     /// Returns the byte ranges of a document's candidate slices, or nil if the index is corrupt.

@@ -52,14 +52,15 @@ struct LogScan {
         _ matches: inout [MatchedDocument], in segment: borrowing SegmentSnapshot,
         _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
+        scanner.areReadable = false
         let memo = scanner.decodesValues ? segment.makeMemo() : nil
         while true {
             while let candidate = queue.popFirst() {
                 guard bounds.mayContain(candidate.record, scanner.order) else { continue }
                 let match = scanner.inspect(candidate, of: segment)
                 // Probing a plain value takes longer than searching it, so the memo keeps the
-                // result. Encoded values are probed every time.
-                if let probed = scanner.probedForms.take(), probed != .encoded {
+                // result. Encoded and binary values are probed every time.
+                if let probed = scanner.probedForms.take() {
                     memo?.store(probed.rawValue + 1, at: candidate.record.offset(in: segment.bytes))
                 }
                 if scanner.hasEnded { return false }

@@ -48,7 +48,7 @@ struct RecordTimeReader {
         var time: RecordTime?
         for index in extractors.indices where time == nil {
             _ = object.json.withUnsafeBytes {
-                extractors[index].forEachValue(in: $0, isFields: true) { time = RecordTime($0) }
+                extractors[index].forEachValue(in: $0, .fields) { time = RecordTime($0) }
             }
         }
         return time

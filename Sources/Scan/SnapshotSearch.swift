@@ -16,7 +16,7 @@ package struct SnapshotSearch {
     private var nextDocument = 0
     private var matchingLines = 0
     private var documents = 0
-    /// The number of `documents` that are only unreadable or untested, and fill no page.
+    /// The number of `documents` that the summary only counts, and that fill no page.
     private var unreadable = 0
     /// The document whose hit exceeded the allowance and is built again, and the size of that hit.
     private var postponed: MatchedDocument?
@@ -292,10 +292,10 @@ package struct SnapshotSearch {
         let wasScanned = task.query.requiresMatchingLine
         if let forms = match.forms {
             search(record, forms: forms, into: &batch)
-        } else if match.lineCount == 0 {
-            batch.hits.append(
-                key: record.key, version: record.version, matchingLines: 0, encodings: .unreadable)
-            finishHit(of: record, in: &batch)
+        } else if !match.encodings.isEmpty {
+            if scanner.appendHit(of: match, after: task.position(for: record), to: &batch.hits) {
+                finishHit(of: record, in: &batch)
+            }
         } else if record.holdsElements {
             let needsBudget = record.contentType.isChunked && scanner.countsChunksWhenSearched
             guard !needsBudget || scanner.hasBudgetLeft() else { return false }

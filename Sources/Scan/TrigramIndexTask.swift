@@ -28,6 +28,7 @@ package struct TrigramIndexTask: Sendable {
         let unit = TrigramIndexView.minRecordBytes
         // The records whose document is part of their indexed text.
         var documents = BlockSet(blockCount: segment.tail / unit + 1)
+        var unrecognized = documents
         var nextCheck = Self.checkInterval
         while offset < segment.tail {
             if originalBytes >= nextCheck {
@@ -40,10 +41,9 @@ package struct TrigramIndexTask: Sendable {
                 guard let original = decompressor.original(of: record, segment.dictionaries)
                 else { return corruption }
                 let forms = original.valueForms
-                if !record.holdsElements, forms != .encoded,
-                    JSONFilter.resemblesJSON(original.value)
-                {
-                    documents.insert(offset / unit)
+                if !record.holdsElements, forms != .encoded {
+                    if JSONFilter.resemblesJSON(original.value) { documents.insert(offset / unit) }
+                    if original.value.isBinary { unrecognized.insert(offset / unit) }
                 }
                 builder.add(
                     Self.input(record, at: offset, forms: forms),
@@ -71,10 +71,12 @@ package struct TrigramIndexTask: Sendable {
             decode: { offset in
                 guard let decoded = read(at: offset)?.textToIndex() else { return ([], true) }
                 if decoded.hasDocument { documents.insert(offset / unit) }
+                if decoded.isUnrecognized { unrecognized.insert(offset / unit) }
                 return (decoded.text, decoded.isComplete)
             },
             decompress: { offset in read(at: offset).map { Array($0.value) } ?? [] },
-            shouldStop: shouldStop, isOpaque: { !documents.contains($0 / unit) })
+            shouldStop: shouldStop, isOpaque: { !documents.contains($0 / unit) },
+            isUnrecognized: { unrecognized.contains($0 / unit) })
         // The file may have been damaged during the build.
         if isCorrupt || segment.isCold && !Self.isIntact(segment) { return corruption }
         guard let parts else { return failureReport }

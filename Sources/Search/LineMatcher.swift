@@ -15,6 +15,8 @@ package struct LineMatcher: Sendable {
     /// The matchers of `GrepFilter.patterns`.
     private var conditions: [LineMatcher]
     let hasFilter: Bool
+    /// See `GrepQuery.reportedEncodings`.
+    package let reported: GrepEncodings
     var finder: LineFinder
     private let speller: LineSpeller
     /// The builder of the query's fields, which the caller applies to each hit; nil if it has none.
@@ -37,7 +39,7 @@ package struct LineMatcher: Sendable {
         finder = try LineFinder(query)
         (speller, projection) = (LineSpeller(query), try JSONProjection(query))
         conditions = try Self.compileConditions(of: query)
-        hasFilter = query.filter.examinesContent
+        (hasFilter, reported) = (query.filter.examinesContent, query.reportedEncodings)
     }
 
     /// A callback that is polled periodically, also within a document, and returns true to stop the
@@ -94,11 +96,13 @@ package struct LineMatcher: Sendable {
     }
 
     /// Returns whether the JSON path, if any, holds for a document; nil if it cannot be tested.
-    package mutating func testPath(on document: [UInt8]?, isFields: Bool = false) -> Bool? {
+    package mutating func testPath(on document: DocumentText?) -> Bool? {
         if jsonFilter.isEmpty { return true }
-        return unsafe document?.withUnsafeBytes {
-            guard unsafe jsonFilter.applies(to: $0) else { return nil }
-            return unsafe jsonFilter.test($0, isFields: isFields) ?? verdict(onUnread: $0)
+        guard let document else { return nil }
+        return unsafe document.json.withUnsafeBytes { json in
+            guard unsafe jsonFilter.applies(to: json, document.kind) else { return nil }
+            return unsafe jsonFilter.test(json, document.kind)
+                ?? jsonFilter.verdict(onUntested: json, document.kind)
         }
     }
 
@@ -109,17 +113,9 @@ package struct LineMatcher: Sendable {
 
     @inline(__always)
     private mutating func evaluatePath(_ text: UnsafeRawBufferPointer) -> Bool? {
-        guard unsafe jsonFilter.applies(to: text) else { return nil }
-        return unsafe jsonFilter.evaluate(text) ?? verdict(onUnread: text)
-    }
-
-    /// Returns nil for a text that the path has failed to read, but false if the index or the
-    /// prefilter could have ruled it out, so that the count does not depend on them.
-    @inline(never)
-    private func verdict(onUnread text: UnsafeRawBufferPointer) -> Bool? {
-        guard unsafe JSONFilter.resemblesJSON(text) else { return nil }
-        let clauses = jsonFilter.requiredStrings
-        return clauses.allSatisfy { $0.contains { unsafe text.contains($0) } } ? nil : false
+        guard unsafe jsonFilter.applies(to: text, .plain) else { return nil }
+        return unsafe jsonFilter.evaluate(text, .plain)
+            ?? jsonFilter.verdict(onUntested: text, .plain)
     }
 
     /// Appends the hit of one document in the query's output mode to `hits`, without allocating.
@@ -330,8 +326,8 @@ extension LineMatcher {
 
 /// The search of a stored string for any `GrepQuery.Target`.
 extension LineMatcher {
-    /// Appends the hit of a value and returns true, if it has one after `position`. An unreadable
-    /// or untested value without a hit gets an entry with no matching lines.
+    /// Appends the hit of a value and returns true, if it has one after `position`. A value that
+    /// the summary counts gets an entry even without a hit, which has no matching lines.
     ///
     /// - Parameter forms: The value's forms, if they are known.
     package mutating func search(
@@ -359,25 +355,65 @@ extension LineMatcher {
         }
         let value = unsafe query.target == .keys ? Self.name(of: key) : value
         let forms = query.decodesValues ? unsafe forms ?? ValueForms(of: value) : .plain
-        guard forms == .encoded else {
-            guard query.target != .unreadableValues else { return false }
-            guard forms != .plain, let text = unsafe respell(value) else {
-                return unsafe search(value, nil, passes: hasFilter ? selects(value) : true)
+        var encodings: GrepEncodings
+        if forms == .encoded {
+            let decoded = unsafe DecodedValue(value)
+            if let (text, passes) = textToSearch(in: decoded),
+                unsafe text.bytes.withUnsafeBytes({ unsafe search($0, text, passes: passes) })
+            {
+                return true
             }
-            let passes = unsafe passesFilter(value)
-            return unsafe text.bytes.withUnsafeBytes { unsafe search($0, text, passes: passes) }
+            encodings = decoded.problems
+            if !encodings.isEmpty { encodings.formUnion(decoded.encodings) }
+        } else {
+            if !query.target.isListing {
+                let text = forms == .plain ? nil : unsafe respell(value)
+                let isHit =
+                    if let text {
+                        unsafe text.bytes.withUnsafeBytes {
+                            unsafe search($0, text, passes: passesFilter(value))
+                        }
+                    } else {
+                        unsafe search(value, nil, passes: hasFilter ? selects(value) : true)
+                    }
+                if isHit { return true }
+            }
+            encodings =
+                unsafe reported.contains(.unrecognized) && value.isBinary ? .unrecognized : []
         }
-        let decoded = unsafe DecodedValue(value)
-        if let (text, passes) = textToSearch(in: decoded),
-            unsafe text.bytes.withUnsafeBytes({ unsafe search($0, text, passes: passes) })
-        {
-            return true
-        }
-        guard !decoded.failures.isEmpty, !isStopped else { return false }
-        let lines = query.target == .unreadableValues ? 1 : 0
+        guard !encodings.isDisjoint(with: reported), !isStopped else { return false }
         unsafe hits.append(
-            key: key, version: version, matchingLines: lines, encodings: decoded.encodings)
+            key: key, version: version, matchingLines: query.target.isListing ? 1 : 0,
+            encodings: encodings)
         return true
+    }
+
+    /// Returns whether the query selects a serialized value, which is then one matching line.
+    /// Returns nil if that needs all forms of the value.
+    ///
+    /// - Parameter isReadable: Whether the index knows that no part of the value is unreadable.
+    package mutating func selects(_ value: SerializedValue, isReadable: Bool) -> Bool? {
+        if query.target == .unrecognizedValues { return false }
+        guard query.target == .values, query.requiresMatchingLine else { return nil }
+        if unsafe rulesOut(serialized: value.content),
+            unsafe !value.isWrapped || !matchesAnySpelling(of: value.stored)
+        {
+            return false
+        }
+        guard isReadable || !value.mayHaveEncodedStrings else { return nil }
+        if !jsonFilter.isEmpty {
+            guard let json = unsafe value.json(reachedBy: jsonFilter.prefixes),
+                case let kind = value.kind, unsafe jsonFilter.applies(to: json, kind),
+                let holds = unsafe jsonFilter.test(json, kind)
+            else { return nil }
+            guard holds else { return false }
+        }
+        guard conditions.isEmpty, query.binary == .text, finder.hasNoAssertions,
+            value.isWithinLimits
+        else { return nil }
+        if case .everyLine = finder.strategy { return true }
+        // Without assertions, a match within a string is a match in the line of JSON.
+        return unsafe value.containsString { unsafe finder.hasMatchingLine($0) } ? true : nil
     }
 
     /// Returns the text that decides about a value's hit, or nil if it cannot have one. `passes` is
@@ -393,7 +429,7 @@ extension LineMatcher {
             return nil
         }
         if value.exceedsTranscodingLimit, query.testsAbsence { return (text, nil) }
-        let passes = testPath(on: value.content)
+        let passes = testPath(on: value.documentText)
         return passes == false ? nil : (text, passes)
     }
 
@@ -459,7 +495,19 @@ extension GrepQuery {
 
     /// Whether the search looks beyond the stored bytes of values.
     package var decodesValues: Bool {
-        target == .unreadableValues || target == .values && !selectsEveryDocument
+        target.isListing || target == .values && !selectsEveryDocument
+    }
+
+    /// The problems for which a value is listed or counted, although it has no match.
+    ///
+    /// A count of unrecognized values takes time for each of them. It is therefore left to the
+    /// searches for text on which an erasure relies: those for keys, and those at QUORUM.
+    package var reportedEncodings: GrepEncodings {
+        if target == .unrecognizedValues { return .unrecognized }
+        let seeksText = requiresMatchingLine && !(pattern.isEmpty && filter.required.isEmpty)
+        let isThorough = grouping == nil && (output == .keys || consistency == .quorum)
+        return target == .values && seeksText && isThorough
+            ? [.unreadable, .unrecognized] : .unreadable
     }
 }
 

@@ -44,6 +44,19 @@ struct GrepDecodingTests {
         }
     }
 
+    @Test("a search for keys counts binary values of unknown format, which one option lists")
+    func unrecognized() async throws {
+        let node = try SingleNodeFixture()
+        for key in ["img:1", "img:2"] { _ = await node.run("set", RawArgument(key), "\u{1}\u{2}") }
+        _ = await node.run("set", "text", "plain")
+        let search = await node.run("grep", "-l", "needle")
+        #expect(
+            search.code == .negative && search.errors.contains("not recognized: 2 binary values"))
+        #expect(await node.run("grep", "needle").errors == "")
+        #expect(await node.run("grep", "--unrecognized").output == "2 img:\n")
+        #expect(await node.run("grep", "--unrecognized", "-l").output == "img:1\nimg:2\n")
+    }
+
     @Test("a value without a document is reported, and a serialized one is printed as JSON")
     func documents() async throws {
         let node = try SingleNodeFixture()

@@ -17,7 +17,8 @@ enum DocumentTarget: FuzzTarget {
             {
                 _ = extractor.forEachValue(inString: document) { _ = RecordTime($0)?.wall }
             }
-            let object = (try? JSONProjection(query))?.object(of: document, isFields: input.has(2))
+            let object = (try? JSONProjection(query))?.object(
+                of: document, input.has(2) ? .fields : .json)
             // An unpaired surrogate is copied, which JSON allows but the strict reader rejects.
             guard let object, !String(decoding: object, as: UTF8.self).lowercased().contains("\\ud")
             else { return }

@@ -26,12 +26,13 @@ enum PatternTarget: FuzzTarget {
     /// Requires that the prefilter and the fast path change no answer of the general evaluator.
     private static func checkPath(_ text: String, in document: UnsafeRawBufferPointer) {
         guard let filter = try? JSONFilter(text) else { return }
-        _ = (filter.test(document, isFields: true), try? JSONQuery(text).ranges(in: document))
+        _ = (filter.test(document, .fields), try? JSONQuery(text).ranges(in: document))
         guard let expected = filter.evaluateInFull(document) else { return }
         precondition(filter.test(document) == expected, "the fast path changed a verdict")
         var extractor = try? JSONExtractor(text)
-        let isFound = extractor?.forEachValue(in: document) { _ in }
-        precondition(isFound != !expected, "a count and a test of existence disagree")
+        let outcome = extractor?.forEachValue(in: document, .json) { _ in }
+        precondition(
+            outcome != (expected ? .missing : .found), "a count and a test of existence disagree")
     }
 
     /// Applies ACL rules, and requires that storing the account changes no decision about a key.

@@ -20,7 +20,7 @@ enum ImportGraph {
         "DataTypes": json.union(["GrepvineDocuments", "CLines"]),
         "Gossip": core,
         "JSON": core,
-        "Documents": json.union(["CMsgpack", "CVectors"]),
+        "Documents": json.union(["CVectors"]),
         "Compression": ["CCompression", "CZlib", "Synchronization"],
         "Search": json.union(["GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"]),
         "Storage": core.union(system).union(["GrepvineCompression"]),

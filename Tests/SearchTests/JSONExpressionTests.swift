@@ -65,10 +65,12 @@ struct JSONExpressionTests {
     func extraction(_ path: String, _ document: String, _ expected: [String]) throws {
         var extractor = try JSONExtractor(path)
         var values: [String] = []
-        let isFound = Array(document.utf8).withUnsafeBytes { bytes in
-            extractor.forEachValue(in: bytes) { values.append(String(decoding: $0, as: UTF8.self)) }
+        let outcome = Array(document.utf8).withUnsafeBytes { bytes in
+            extractor.forEachValue(in: bytes, .json) {
+                values.append(String(decoding: $0, as: UTF8.self))
+            }
         }
-        #expect(values == expected && (isFound == true) != expected.isEmpty)
+        #expect(values == expected && outcome == (expected.isEmpty ? .missing : .found))
         #expect(throws: PatternError.self) { try JSONExtractor(path + " == 1") }
     }
 }

@@ -136,12 +136,13 @@ struct JSONFilterTests {
             for document in documents {
                 var (fast, general) = ([[UInt8]: Int](), [[UInt8]: Int]())
                 document.withUnsafeBytes { bytes in
-                    let found = extractor.forEachValue(in: bytes) {
+                    let outcome = extractor.forEachValue(in: bytes, .json) {
                         fast[Array($0), default: 0] += 1
                     }
-                    let expected = JSONEvaluator(bytes, entering: .encoded)?
+                    let isComplete = JSONEvaluator(bytes, .json, entering: .encoded)?
                         .forEachNode(of: query) { general[$0.text, default: 0] += 1 }
-                    #expect(found == expected && fast == general, "\(path)")
+                    #expect(isComplete != false && fast == general, "\(path)")
+                    #expect(outcome == (general.isEmpty ? .missing : .found), "\(path)")
                 }
                 total += fast.count
             }

@@ -16,7 +16,7 @@ struct JSONQueryTests {
         -> Bool?
     {
         let filter = try JSONFilter(condition)
-        return Array(document.utf8).withUnsafeBytes { filter.test($0, isFields: isFields) }
+        return Array(document.utf8).withUnsafeBytes { filter.test($0, isFields ? .fields : .json) }
     }
 
     @Test(
@@ -84,7 +84,7 @@ struct JSONQueryTests {
     }
 
     @Test(
-        "a path steps into a string, except by a descendant segment",
+        "a child segment and a descendant segment both step into a string",
         arguments: [
             #"a:2:{i:0;a:1:{i:0;i:4711;}i:1;a:1:{s:2:"ok";b:1;}}"#,
             "gASVLQAAAAAAAABdlChdlE1nEmF9lCiMAm9rlIiMBXF1ZXVllIwNbm90aWZpY2F0aW9uc5R1ZS4=",
@@ -95,7 +95,8 @@ struct JSONQueryTests {
         let document = #"{"body":\#(jsonString(content))}"#
         for condition in [
             "$.body[0][0] == 4711", "$.body[1].ok == true", "$.body[*].ok", "$.body[?@.ok]",
-            "!$..ok", "!$.body..ok", "$.body == \(jsonString(content))",
+            "$..ok == true", "$.body..ok", "count($..ok) == 1", "!$..none",
+            "$.body == \(jsonString(content))",
         ] {
             #expect(try test(condition, document) == true, "\(condition)")
         }
@@ -136,6 +137,27 @@ struct JSONQueryTests {
         let inner = #"{"b":"eyJpZCI6NDcxMTAwMH0="}"#
         #expect(try test("$.b.id", inner, isFields: true) == true)
         #expect(try test("$.f.b.id", #"{"f":\#(jsonString(inner))}"#, isFields: true) == nil)
+    }
+
+    @Test(
+        "bytes that are not decoded leave a condition untested, unless the rest decides it",
+        arguments: [
+            ("$.b != 'active'", nil), ("$.b == 'active'", nil), ("$.b > 1", nil), ("$.b.x", nil),
+            ("$..x", nil), ("$.* == 'y'", nil), ("search($.b, 'act')", nil),
+            ("length($.b) > 0", nil), ("count($.*.*) == 0", nil), ("$[?@ == 'y']", nil),
+            ("$.a == 'x' && $.b.x", nil), ("$.b", true), ("$..a == 'x'", true),
+            ("$.* == 'x'", true), ("$.b.x || $.a == 'x'", true), ("$.b.x && $.a == 'y'", false),
+            ("$[?@ == 'x']", true), ("$.b == $.b", true),
+        ] as [(String, Bool?)])
+    func undecodedField(_ condition: String, _ expected: Bool?) throws {
+        // The status as Kryo writes it, and as Protocol Buffers do.
+        for bytes in [Array(#"\u0003activ"#.utf8) + [0xe5], Array(#"\u0012\u0006active"#.utf8)] {
+            let document = Array(#"{"a":"x","b":""#.utf8) + bytes + Array(#""}"#.utf8)
+            let filters = try [JSONFilter(condition), JSONFilter("!(\(condition))")]
+            let results = document.withUnsafeBytes { text in filters.map { $0.test(text, .fields) }
+            }
+            #expect(results == [expected, expected.map(!)])
+        }
     }
 
     @Test("neither a condition nor its negation holds for a document that cannot be tested")

@@ -124,7 +124,6 @@ enum JSONTree {
         case (.child, .object(let members)): members.map(\.value)
         case (.child, .array(let elements)): elements
         case (.index(let index), .array(let elements)): Array(elements.dropFirst(index).prefix(1))
-        case (.descendant, .scalar): []
         case (_, .scalar(.text(let text))) where text.first { $0 > 32 } != UInt8(ascii: "\""):
             JSONTree(text)?[step] ?? []
         case (.descendant(let name), _): self[.name(name)] + self[.child].flatMap { $0[step] }

@@ -1,22 +1,26 @@
 #!/usr/bin/python3
 """Generates Tests/DistCoreTests/Documents/serialized-values.txt with the real serialisers.
 
-Needs django, cachelib, msgpack and pytz from PyPI, and Debian's php-cli, php-igbinary and
-ruby-activesupport. Prints one case per line as three fields separated by tabs: the writer, the
-value in hexadecimal, and the expected JSON, which is written by hand below.
+Needs django, cachelib, msgpack, pydantic, python-dateutil and pytz from PyPI, and Debian's php-cli,
+php-igbinary, ruby-activesupport and default-jdk-headless. Prints one case per line as three fields
+separated by tabs: the writer, the value in hexadecimal, and the expected JSON, which is written by
+hand below and in SerializedValues.java.
 """
 import collections
 import datetime as dt
 import decimal
 import enum
+import pathlib
 import pickle
 import subprocess
 import uuid
 import zoneinfo
 
 import cachelib.serializers
+import dateutil.tz
 import django.conf
 import msgpack
+import pydantic
 import pytz
 
 
@@ -44,6 +48,36 @@ class Tags(list):
     pass
 
 
+class Settings(dict):
+    pass
+
+
+class Address(str):
+    pass
+
+
+class Mars(dt.tzinfo):
+    pass
+
+
+class Signup(pydantic.BaseModel, extra="allow"):
+    joined: dt.datetime
+    _token: str = "t"
+
+
+def owned(value):
+    value.owner = "ada"
+    return value
+
+
+def team():
+    """Returns the members of a team, which lists them in the opposite order."""
+    whole = {"name": "red", "members": []}
+    members = [{"email": f"{name}@example.org", "team": whole} for name in ("ada", "bob")]
+    whole["members"] += reversed(members)
+    return members
+
+
 Pair = collections.namedtuple("Pair", "a b")
 SHARED = ["x"]
 TIME = dt.datetime(2026, 1, 2, 3, 4, 5)
@@ -62,6 +96,16 @@ PICKLES = [
       TIME.replace(tzinfo=zoneinfo.ZoneInfo("Europe/Paris"))],
      '["2026-01-02","03:04:05","2026-01-02T03:04:05.000060Z","2026-01-02T03:04:05-05:00",'
      '"2026-01-02T03:04:05[Europe/Paris]"]'),
+    ([TIME.replace(tzinfo=zone) for zone in
+      [dateutil.tz.tzoffset(None, 7200), dateutil.tz.UTC, pytz.FixedOffset(-90), Mars(),
+       dt.timezone(dt.timedelta(seconds=561))]],
+     '["2026-01-02T03:04:05+02:00","2026-01-02T03:04:05Z","2026-01-02T03:04:05-01:30",'
+     '"2026-01-02T03:04:05[__main__.Mars]","2026-01-02T03:04:05+00:09:21"]'),
+    ([owned(Tags([3])), owned(Settings(a=1)), owned(Address("x")), owned(KeyError("k"))],
+     '[{"owner":"ada","items":[3]},{"owner":"ada","a":1},{"owner":"ada","value":"x"},'
+     '{"owner":"ada","value":"k"}]'),
+    (team(), '[{"email":"ada@example.org","team":{"name":"red","members":["[Circular]",'
+             '"[Circular]"]}},{"email":"bob@example.org","team":"[Circular]"}]'),
 ]
 PACKED = [
     ({"a": 1}, '{"a":1}'),
@@ -99,6 +143,8 @@ RUBY = [
      '"User","x","x"]'),
     ('[t, t, t.in_time_zone("Lima"), t.to_date, BigDecimal("19.99"), s, s]',
      "[" + '"2026-01-02T03:04:05.500000Z",' * 3 + '"2026-01-02",19.99,"x","x"]'),
+    ('[[3], {a: 1}, +"x"].each { |v| v.instance_variable_set(:@owner, "ada") } << "y".html_safe',
+     '[{"owner":"ada","items":[3]},{"owner":"ada","a":1},{"owner":"ada","value":"x"},"y"]'),
     ("ActiveSupport::Cache::Entry.new({id: 7}.with_indifferent_access)", '{"id":7}'),
 ]
 
@@ -126,6 +172,8 @@ for value, expected in PICKLES:
         case(f"pickle {protocol}", pickle.dumps(value, protocol), expected)
 case("pickle slots", pickle.dumps(Point()), '{"x":1}')
 case("pickle cachelib", cachelib.serializers.RedisSerializer().dumps({"a": 1}), '{"a":1}')
+case("pickle Pydantic", pickle.dumps(Signup(joined="2026-01-02T03:04:05+02:00", email="a@b")),
+     '{"joined":"2026-01-02T03:04:05+02:00","email":"a@b","_token":"t"}')
 django_user()
 for value, expected in PACKED:
     case("messagePack", msgpack.packb(value), expected)
@@ -137,3 +185,5 @@ case("php session", php(SESSION + "session_destroy();"), f'{{"a":{USER},"b":{USE
 for value, expected in RUBY:
     code = f"{RUBY_PRELUDE} print Marshal.dump({value})"
     case("marshal", subprocess.check_output(["ruby", "-e", code]), expected)
+JAVA = pathlib.Path(__file__).with_name("SerializedValues.java")
+print(subprocess.check_output(["java", "-Dfile.encoding=UTF-8", JAVA], encoding="utf-8"), end="")

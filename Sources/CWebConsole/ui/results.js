@@ -103,6 +103,10 @@ const untestedNotice = ({ untested_values: values }) =>
   values > 0 && notice("warning", "Not tested.",
     `The JSON path could not read ${count(values, "value")} as a document.`);
 
+const unrecognizedNotice = ({ unrecognized_values: values }) =>
+  values > 0 && notice("warning", "Not recognised.",
+    `Binary data of unknown format may hide a match in ${count(values, "value")}.`);
+
 function summaryLine(summary, query, isLaterPage) {
   const found = query.target === "unreadable" ? count(summary.documents, "unreadable value")
     : `${count(summary.lines, "line")} in ${count(summary.documents, "document")}`;
@@ -154,6 +158,7 @@ export async function search(query, cursor, signal) {
       !summary.complete && incompleteNotice(summary),
       unreadableNotice(summary, query),
       untestedNotice(summary),
+      unrecognizedNotice(summary),
       isEmpty && emptyState("No matches", place, condition, scopeHint(), inNames),
       cards,
     ],

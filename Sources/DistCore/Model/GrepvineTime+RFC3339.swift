@@ -74,7 +74,7 @@ extension GrepvineTime {
 
     /// Converts days since 1970-01-01 to a proleptic Gregorian date. The calculation starts years
     /// in March, so that the leap day comes last; an era is 400 years or 146,097 days.
-    private static func civil(_ days: Int64) -> (year: Int64, month: Int64, day: Int64) {
+    package static func civil(_ days: Int64) -> (year: Int64, month: Int64, day: Int64) {
         let shifted = days + 719_468
         let era = (shifted >= 0 ? shifted : shifted - 146_096) / 146_097
         let dayOfEra = shifted - era * 146_097

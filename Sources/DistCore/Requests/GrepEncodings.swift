@@ -39,8 +39,14 @@ public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConverti
     public static var header: Self { Self(rawValue: 1 << 14) }
     /// A value, or an element of it, that `GrepSummary.untestedValues` counts.
     public static var untested: Self { Self(rawValue: 1 << 15) }
+    /// Java's serialization, which is shown as JSON.
+    public static var java: Self { Self(rawValue: 1 << 16) }
+    /// The mark with which Kryo ends a string.
+    public static var kryo: Self { Self(rawValue: 1 << 17) }
+    /// A value, or an element of it, that `GrepSummary.unrecognizedValues` counts.
+    public static var unrecognized: Self { Self(rawValue: 1 << 18) }
     /// A value that `GrepSummary.untimedValues` counts.
-    package static var untimed: Self { Self(rawValue: 1 << 16) }
+    package static var untimed: Self { Self(rawValue: 1 << 19) }
     /// The members that say why a part of a value was not searched.
     public static var unreadable: Self {
         Self(rawValue: xz.rawValue | bzip2.rawValue | damaged.rawValue | oversized.rawValue)
@@ -51,7 +57,9 @@ public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConverti
 
     /// Whether the summary counts the value, which therefore has a hit even without matching lines.
     package var isReported: Bool {
-        rawValue & (Self.unreadable.rawValue | Self.untested.rawValue | Self.untimed.rawValue) != 0
+        isUnreadable
+            || rawValue
+                & (Self.untested.rawValue | Self.unrecognized.rawValue | Self.untimed.rawValue) != 0
     }
 
     /// The stable names of the members, such as `base64`, `zlib` and `json-escapes`.
@@ -64,6 +72,7 @@ public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConverti
 
     private static let allNames = [
         "base64", "zlib", "gzip", "zstd", "lz4", "json-escapes", "xz", "bzip2", "damaged",
-        "oversized", "msgpack", "pickle", "php", "marshal", "header", "untested",
+        "oversized", "msgpack", "pickle", "php", "marshal", "header", "untested", "java", "kryo",
+        "unrecognized",
     ]
 }

@@ -38,6 +38,12 @@ public struct GrepQuery: Hashable, Sendable {
         /// Nothing: the hits are the values that `GrepSummary.unreadableValues` would count
         /// (`--unreadable`). The pattern must be empty, and the output `keys`.
         case unreadableValues = 3
+        /// Nothing: the hits are the binary values of unknown format (`--unrecognized`). See
+        /// `GrepSummary.unrecognizedValues`. The pattern must be empty, and the output `keys`.
+        case unrecognizedValues = 4
+
+        /// Whether the query lists values that a search cannot read.
+        package var isListing: Bool { self == .unreadableValues || self == .unrecognizedValues }
     }
 
     /// The information that each `GrepHit` contains.
@@ -242,10 +248,11 @@ extension GrepQuery {
         if target == .keys, filter.jsonPath != nil {
             return "a search of key names takes no JSON path"
         }
-        guard target == .unreadableValues,
+        guard target.isListing,
             !pattern.isEmpty || output != .keys || options.inverted || filter.examinesContent
         else { return nil }
-        return "a list of unreadable values has only keys, and takes no pattern or JSON path"
+        let kind = target == .unreadableValues ? "unreadable" : "unrecognized"
+        return "a list of \(kind) values has only keys, and takes no pattern or JSON path"
     }
 
     /// Whether the hits are in the order of `timeField`.
@@ -413,6 +420,11 @@ public struct GrepSummary: Hashable, Sendable {
     /// but that `GrepFilter.jsonPath` or `GrepQuery.fields` could not read, such as plain text.
     /// They match neither a condition nor its negation, and do not make the result incomplete.
     public var untestedValues = 0
+    /// The number of keys in this page's range that have no match, but a binary value or element of
+    /// unknown format, which may hide one. They do not make the result incomplete. Only a search
+    /// for a pattern with the output `keys` or at QUORUM counts them, and
+    /// `GrepQuery.Target.unrecognizedValues` lists them.
+    public var unrecognizedValues = 0
     /// The number of matching keys in this page's range that have no valid `GrepQuery.timeField`.
     /// In an order by time they come before all hits. They do not make the result incomplete.
     public var untimedValues = 0

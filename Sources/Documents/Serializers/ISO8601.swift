@@ -1,35 +1,65 @@
 import GrepvineDistCore
 
-/// The parts of a date and time as text. Fields are not checked against the calendar.
-enum ISO8601 {
-    static func digits(_ number: some BinaryInteger, _ count: Int = 2) -> String {
-        let text = String(number)
-        return String(repeating: "0", count: max(0, count - text.utf8.count)) + text
+/// The parts of a date and time in ISO 8601. Fields are not checked against the calendar.
+extension ScratchArray<UInt8> {
+    mutating func appendDate(_ year: Int, _ month: Int, _ day: Int) {
+        appendPair(year / 100)
+        appendPair(year % 100)
+        appendField(month, after: "-")
+        appendField(day, after: "-")
     }
 
-    static func date(_ year: UInt64, _ month: UInt64, _ day: UInt64) -> String {
-        "\(digits(year, 4))-\(digits(month))-\(digits(day))"
+    mutating func appendTime(_ hour: Int, _ minute: Int, _ second: Int, nanoseconds: Int) {
+        appendPair(hour)
+        appendField(minute, after: ":")
+        appendField(second, after: ":")
+        appendFraction(nanoseconds: nanoseconds)
     }
 
-    static func time(_ hour: UInt64, _ minute: UInt64, _ second: UInt64, microseconds: UInt64)
-        -> String
-    {
-        "\(digits(hour)):\(digits(minute)):\(digits(second))\(fraction(microseconds))"
+    /// Appends no, six or nine decimal places.
+    mutating func appendFraction(nanoseconds: Int) {
+        guard nanoseconds > 0 else { return }
+        append(ascii: ".")
+        if nanoseconds.isMultiple(of: 1000) {
+            append(decimal: nanoseconds / 1000, minDigits: 6)
+        } else {
+            append(decimal: nanoseconds, minDigits: 9)
+        }
     }
 
-    static func offset(seconds: Int) -> String {
-        let (sign, minutes) = (seconds < 0 ? "-" : "+", abs(seconds) / 60)
-        return seconds == 0 ? "Z" : "\(sign)\(digits(minutes / 60)):\(digits(minutes % 60))"
+    /// Appends the offset of a time zone, which must fit into 48 bits.
+    mutating func appendOffset(seconds: Int) {
+        guard seconds != 0 else { return append(ascii: "Z") }
+        appendField(abs(seconds) / 3600, after: seconds < 0 ? "-" : "+")
+        appendField(abs(seconds) / 60 % 60, after: ":")
+        if !seconds.isMultiple(of: 60) { appendField(abs(seconds) % 60, after: ":") }
     }
 
-    /// Formats a Unix time in UTC. Returns nil outside the years 0 to 9999.
-    static func timestamp(seconds: Int, microseconds: UInt64) -> String? {
-        guard (-62_167_219_200..<253_402_300_800).contains(seconds) else { return nil }
-        let text = GrepvineTime(milliseconds: Int64(seconds) * 1000).rfc3339
-        return "\(text.prefix(19))\(fraction(microseconds))Z"
+    /// Appends a Unix time in UTC. Returns false outside the years 0 to 9999, whose text would not
+    /// sort by time.
+    mutating func appendTimestamp(seconds: Int, nanoseconds: Int) -> Bool {
+        guard (-62_167_219_200..<253_402_300_800).contains(seconds) else { return false }
+        let rest = (seconds % 86_400 + 86_400) % 86_400
+        let (year, month, day) = GrepvineTime.civil(Int64((seconds - rest) / 86_400))
+        appendDate(Int(year), Int(month), Int(day))
+        append(ascii: "T")
+        appendTime(rest / 3600, rest / 60 % 60, rest % 60, nanoseconds: nanoseconds)
+        append(ascii: "Z")
+        return true
     }
 
-    private static func fraction(_ microseconds: UInt64) -> String {
-        microseconds == 0 ? "" : "." + digits(microseconds, 6)
+    @inline(__always)
+    mutating func appendField(_ number: Int, after separator: Unicode.Scalar) {
+        append(ascii: separator)
+        appendPair(number)
+    }
+
+    @inline(__always)
+    private mutating func appendPair(_ number: Int) {
+        guard (0..<100).contains(number) else { return append(decimal: number, minDigits: 2) }
+        unsafe append(atMost: 2) { output in
+            unsafe (output[0], output[1]) = (0x30 | UInt8(number / 10), 0x30 | UInt8(number % 10))
+            return 2
+        }
     }
 }

@@ -1,37 +1,43 @@
 /// Reads the JSON behind a library's header.
-struct JSONPayloadReader: ValueGraphReader {
-    private(set) var graph: ValueGraph
+struct JSONPayloadReader: ValueGraphReader, ~Copyable {
+    var graph = ValueGraph()
     private let bytes: [UInt8]
 
-    init(_ bytes: ArraySlice<UInt8>) {
-        (self.bytes, graph) = (Array(bytes), ValueGraph(inputSize: bytes.count))
-    }
+    init(_ bytes: UnsafeRawBufferPointer) { self.bytes = unsafe Array(bytes) }
 
     mutating func readDocument() throws(TranscodingError) -> ValueGraph.ID {
         guard
             var json = try? JSONReader(
                 bytes, maxDepth: ValueGraph.maxDepth, allowsLoneSurrogates: true)
         else { throw .malformed }
-        return try readValue(&json)
+        return try graph.add(readValue(&json))
     }
 
     private mutating func readValue(_ json: inout JSONReader) throws(TranscodingError)
-        -> ValueGraph.ID
+        -> ValueGraph.Value
     {
-        var items: [ValueGraph.ID] = []
+        let height = graph.stack.count
         switch json.nextValue() {
-        case .null: return try graph.add(.null)
-        case .bool(let flag): return try graph.add(.bool(flag))
-        case .number: return try graph.add(.init(kind: .literal, bytes: json.token))
-        case .string: return try graph.add(.string(json.string[...]))
+        case .null: return .null
+        case .bool(let flag): return .bool(flag)
+        case .number: return .string(json.range, as: .number)
+        case .string: return try string(in: json)
         case .array:
-            while json.nextElement() { items.append(try readValue(&json)) }
-            return try graph.add(.array(items))
+            while json.nextElement() { try graph.push(readValue(&json)) }
+            return try graph.container(.array, above: height)
         case .object:
             while json.nextMember() {
-                items += try [graph.add(.string(json.string[...])), readValue(&json)]
+                try graph.push(string(in: json))
+                try graph.push(readValue(&json))
             }
-            return try graph.add(.map(items))
+            return try graph.container(.map, above: height)
         }
+    }
+
+    private mutating func string(in json: JSONReader) throws(TranscodingError) -> ValueGraph.Value {
+        guard json.hasEscape else { return .string(json.range.dropFirst().dropLast()) }
+        let start = graph.text.count
+        for byte in json.string { graph.text.append(byte) }
+        return try graph.generated(since: start)
     }
 }

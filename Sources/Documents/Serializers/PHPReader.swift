@@ -1,100 +1,154 @@
 /// Reads the output of PHP's `serialize`, or a session, which is a sequence of `name|value`.
-struct PHPReader: ValueGraphReader {
-    private typealias ID = ValueGraph.ID
+struct PHPReader: ValueGraphReader, ~Copyable {
+    private typealias Value = ValueGraph.Value
 
-    private(set) var graph: ValueGraph
+    var graph = ValueGraph()
     private var input: SerializedInput
-    /// The targets of back references, which count from 1.
-    private var targets: [ID] = []
-    /// False after the private data of a `Serializable`, which holds an unknown number of targets.
+    private let isSession: Bool
+    /// False after the private data of a `Serializable`, which holds an unknown number of the
+    /// targets of back references.
     private var isNumbering = true
 
-    init(_ bytes: ArraySlice<UInt8>) {
-        (input, graph) = (SerializedInput(bytes), ValueGraph(inputSize: bytes.count))
+    init(_ bytes: UnsafeRawBufferPointer) {
+        input = unsafe SerializedInput(bytes)
+        isSession = unsafe bytes.dropFirst().first != UInt8(ascii: ":")
     }
 
     mutating func readDocument() throws(TranscodingError) -> ValueGraph.ID {
-        if input.rest.dropFirst().first == UInt8(ascii: ":") {
-            let root = try readValue(depth: 0)
+        guard isSession else {
+            try pushValue(depth: 0)
             try input.finish()
-            return graph.removingSymfonyWrapper(from: root)
+            return graph.removingSymfonyWrapper(from: graph.stack[0])
         }
-        var items: [ID] = []
-        while !input.rest.isEmpty {
-            let name = try input.bytes(until: "|")
-            guard name.allSatisfy({ (0x21...0x7e).contains($0) }) else { throw .malformed }
-            items += try [graph.add(.string(name)), readValue(depth: 1)]
+        while input.remaining > 0 {
+            let name = Value.string(try input.bytes(until: "|"))
+            guard unsafe graph.bytes(of: name).allSatisfy({ (0x21...0x7e).contains($0) }) else {
+                throw .malformed
+            }
+            try graph.push(name)
+            try pushValue(depth: 1)
         }
-        return try graph.add(.map(items))
+        return try graph.add(graph.container(.map, above: 0))
     }
 
-    private mutating func readValue(depth: Int) throws(TranscodingError) -> ID {
+    private mutating func pushValue(depth: Int) throws(TranscodingError) {
         guard depth <= ValueGraph.maxDepth else { throw .oversized }
-        let type = try readType()
+        let type = try input.code()
+        try input.expect(type == "N" ? ";" : ":")
+        // Back references count from 1.
         let isReference = type == "r" || type == "R"
-        let id = try isReference ? targets.element(at: readCount(until: ";") - 1) : graph.add(.null)
-        if isNumbering, type != "R" { targets.append(id) }
-        if !isReference { try graph.replace(id, with: readContent(type, depth: depth)) }
-        return id
+        let id =
+            try isReference
+            ? graph.shareTarget(input.decimal(until: ";") &- 1) : graph.addPlaceholder()
+        if isNumbering, type != "R" { graph.targets.append(id) }
+        if !isReference { graph[id] = try readContent(type, depth: depth) }
+        graph.stack.append(id)
     }
 
+    @inline(__always)
     private mutating func readContent(_ type: Unicode.Scalar, depth: Int) throws(TranscodingError)
-        -> ValueGraph.Value
+        -> Value
     {
         switch type {
+        case "s": return try readString(before: ";")
+        case "i": return try .integer(input.decimal(until: ";"))
         case "N": return .null
-        case "b": return try .bool([false, true].element(at: readCount(until: ";")))
-        case "i": return try .integer(required(Int(input.text(until: ";"))))
-        case "d": return try .number(input.text(until: ";"))
-        case "s": return try .string(readBytes(between: "\"", "\";"))
+        case "b":
+            let number = try input.decimal(until: ";")
+            guard number == 0 || number == 1 else { throw .malformed }
+            return .bool(number == 1)
+        case "d": return try graph.number(.string(input.bytes(until: ";")))
         case "E":  // An enumeration case, as `Class:Case`.
-            let name = try readBytes(between: "\"", "\";")
-            return .string(name.drop { $0 != UInt8(ascii: ":") }.dropFirst())
-        case "a":
-            let items = try readMembers(depth: depth)
-            return graph.phpArray(items)
+            let name = try readString(before: ";")
+            let colon = unsafe graph.bytes(of: name).firstIndex(of: UInt8(ascii: ":"))
+            return try name.dropFirst(required(colon) + 1)
+        case "a": return try graph.phpArray(above: pushMembers(depth: depth))
         case "O":
-            let name = try readBytes(between: "\"", "\":")
-            return try graph.phpObject(readMembers(depth: depth), className: name)
+            let name = try readString(before: ":")
+            return try graph.phpObject(above: pushMembers(depth: depth), className: name)
         case "C":
-            _ = try readBytes(between: "\"", "\":")
+            _ = try readString(before: ":")
             isNumbering = false
-            return try .string(readBytes(between: "{", "}"))
+            return try .string(readBytes(between: "{", "}").range, as: .opaque)
         default: throw .malformed
         }
     }
 
-    private mutating func readMembers(depth: Int) throws(TranscodingError) -> [ID] {
-        let count = try readCount(until: ":")
+    /// Returns the height of the stack below the keys and values.
+    private mutating func pushMembers(depth: Int) throws(TranscodingError) -> Int {
+        let (count, height) = (try input.decimal(until: ":"), graph.stack.count)
+        guard count >= 0 else { throw .malformed }
         try input.expect("{")
-        var items: [ID] = []
         for _ in 0..<count {
-            let keyType = try readType()
-            guard keyType == "i" || keyType == "s" else { throw .malformed }
-            items.append(try graph.add(readContent(keyType, depth: depth)))
-            items.append(try readValue(depth: depth + 1))
+            let type = try input.code()
+            try input.expect(":")
+            guard type == "i" || type == "s" else { throw .malformed }
+            try graph.push(
+                type == "s" ? readString(before: ";") : .integer(input.decimal(until: ";")))
+            try pushValue(depth: depth + 1)
         }
         try input.expect("}")
-        return items
+        return height
     }
 
-    private mutating func readType() throws(TranscodingError) -> Unicode.Scalar {
-        let type = try input.code()
-        try input.expect(type == "N" ? ";" : ":")
-        return type
+    @inline(__always)
+    private mutating func readString(before end: Unicode.Scalar) throws(TranscodingError) -> Value {
+        let string = try readBytes(between: "\"", "\"")
+        try input.expect(end)
+        return string
     }
 
-    private mutating func readCount(until end: Unicode.Scalar) throws(TranscodingError) -> Int {
-        try Int(required(UInt32(input.text(until: end))))
-    }
-
-    private mutating func readBytes(between opening: String, _ closing: String)
-        throws(TranscodingError) -> ArraySlice<UInt8>
+    @inline(__always)
+    private mutating func readBytes(between opening: Unicode.Scalar, _ closing: Unicode.Scalar)
+        throws(TranscodingError) -> Value
     {
-        let count = try readCount(until: ":")
+        let count = try input.decimal(until: ":")
         try input.expect(opening)
-        let bytes = try input.bytes(count)
+        let range = try input.bytes(count)
         try input.expect(closing)
-        return bytes
+        return .string(range)
+    }
+}
+
+/// PHP's data model, shared by `serialize` and igbinary. Keys and values are taken off the stack.
+extension ValueGraph {
+    /// Returns an array if the keys count up from 0, and otherwise a map, as `json_encode` does.
+    mutating func phpArray(above height: Int) throws(TranscodingError) -> Value {
+        let positions = 0..<(stack.count - height) / 2
+        for position in positions {
+            let key = self[stack[height + 2 * position]]
+            guard key.kind == .integer, key.start == position else {
+                return try container(.map, above: height)
+            }
+        }
+        for position in positions { stack[height + position] = stack[height + 2 * position + 1] }
+        stack.truncate(to: height + positions.count)
+        return try container(.array, above: height)
+    }
+
+    /// Returns an object's properties, without the prefix `\0*\0` or `\0Class\0` of their names.
+    mutating func phpObject(above height: Int, className: Value) throws(TranscodingError) -> Value {
+        for index in stride(from: height, to: stack.count, by: 2) {
+            let name = self[stack[index]]
+            guard name.isText, name.count > 0, unsafe bytes(of: name)[0] == 0,
+                let end = unsafe bytes(of: name).lastIndex(of: 0)
+            else { continue }
+            try charge(name.count - end)
+            stack[index] = try add(name.dropFirst(end + 1))
+        }
+        let object = try container(.map, above: height)
+        // Symfony's `ValueWrapper` has a name of one byte. The first member is the cached value.
+        let isWrapper = unsafe className.count == 1 && bytes(of: className)[0] == 0xa9
+        return isWrapper && object.count > 0 ? .alias(self[slot: object.start + 1]) : object
+    }
+
+    /// Returns the cached value if `root` is Symfony's array of one member, keyed by the expiry.
+    func removingSymfonyWrapper(from root: ID) -> ID {
+        let map = self[root]
+        guard map.kind == .map, map.count == 2, case let key = self[self[slot: map.start]],
+            key.isText, key.count == 10,
+            unsafe bytes(of: key)[0] == 0x9d && bytes(of: key)[9] == 0x5f
+        else { return root }
+        return self[slot: map.start + 1]
     }
 }

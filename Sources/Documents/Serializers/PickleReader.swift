@@ -1,72 +1,48 @@
 import GrepvineDistCore
 
 /// Reads Python's pickle, protocols 0 to 5. Comments name the opcodes as `pickletools` does.
-struct PickleReader: ValueGraphReader {
+///
+/// The targets of back references are the memo. The auxiliary table has the outer marks.
+struct PickleReader: ValueGraphReader, ~Copyable {
     private typealias ID = ValueGraph.ID
+    private typealias Value = ValueGraph.Value
 
-    private(set) var graph: ValueGraph
+    var graph = ValueGraph()
     private var input: SerializedInput
-    private var stack: [ID] = []
-    /// The height of the stack at each open MARK. No opcode pops below the last one.
-    private var marks: [Int] = []
-    private var memo: [ID] = []
+    /// The height of the stack at the last open MARK. No other opcode pops below it.
+    private var mark = 0
     private var objects = PythonObjects()
 
-    init(_ bytes: ArraySlice<UInt8>) {
-        (input, graph) = (SerializedInput(bytes), ValueGraph(inputSize: bytes.count))
-    }
+    init(_ bytes: UnsafeRawBufferPointer) { input = unsafe SerializedInput(bytes) }
 
     mutating func readDocument() throws(TranscodingError) -> ValueGraph.ID {
-        let hasProtocol = input.rest.first == 0x80
-        while case let opcode = try input.code(), opcode != "." {
+        let hasProtocol = input.next == 0x80
+        while case let opcode = try input.byte(), opcode != UInt8(ascii: ".") {
             try graph.charge(MemoryLayout<ID>.stride)
-            if let value = try readValue(opcode) {
-                stack.append(try graph.add(value))
-            } else {
-                try apply(opcode)
-            }
+            try applyCommon(opcode)
         }
         try input.finish()
         // Python memoises containers, which distinguishes an old pickle from text such as "(l.".
-        guard stack.count == 1, marks.isEmpty, hasProtocol || !memo.isEmpty else {
-            throw .malformed
-        }
-        return stack[0]
+        guard graph.stack.count == 1, graph.auxiliary.isEmpty, hasProtocol || !graph.targets.isEmpty
+        else { throw .malformed }
+        try objects.finish(in: &graph)
+        return graph.stack[0]
     }
 
-    /// Returns the value that an opcode pushes, or nil if the opcode is of another kind.
-    private mutating func readValue(_ opcode: Unicode.Scalar) throws(TranscodingError) -> ValueGraph
-        .Value?
-    {
+    /// Applies the opcodes that make up most of a pickle, and passes on the others.
+    @inline(__always)
+    private mutating func applyCommon(_ opcode: UInt8) throws(TranscodingError) {
         switch opcode {
-        case "N": return .null
-        case "\u{88}", "\u{89}": return .bool(opcode == "\u{88}")
-        case "I", "L", "F":  // INT, LONG, FLOAT
-            let text = try input.text(until: "\n")
-            if text == "00" || text == "01" { return .bool(text == "01") }
-            return try .number(text.hasSuffix("L") ? String(text.dropLast()) : text)
-        case "K": return try .integer(input.byte())
-        case "M": return try .integer(input.littleEndian(2))
-        case "J": return try .integer(Int32(truncatingIfNeeded: input.littleEndian(4)))
-        case "\u{8a}": return try Self.integer(twosComplement: readBytes(lengthSize: 1))
-        case "\u{8b}": return try Self.integer(twosComplement: readBytes(lengthSize: 4))
-        case "G": return try .float(Double(bitPattern: input.bigEndian(8)))
-        case "U", "C", "\u{8c}": return try .string(readBytes(lengthSize: 1))
-        case "T", "B", "X": return try .string(readBytes(lengthSize: 4))
-        case "\u{8d}", "\u{8e}", "\u{96}": return try .string(readBytes(lengthSize: 8))
-        case "S": return try .string(readQuotedLine())
-        case "V": return try .string(readUnicodeLine())
-        case "P": return try .string(input.bytes(until: "\n"))  // PERSID
-        case "]", ")", "\u{8f}": return .array([])  // EMPTY_LIST, EMPTY_TUPLE, EMPTY_SET
-        case "l", "t", "\u{91}": return try .array(popToMark())  // LIST, TUPLE, FROZENSET
-        case "\u{85}"..."\u{87}": return try .array(pop(Int(opcode.value) - 0x84))  // TUPLE1 to 3
-        case "}": return .map([])
-        case "d": return try .map(popToMark())
-        case "c": return try .text(readGlobal())
-        case "\u{93}":  // STACK_GLOBAL
-            let names = try pop(2)
-            return try .text(required(graph.text(names[0])) + "." + required(graph.text(names[1])))
-        default: return nil
+        case 0x94: graph.targets.append(try top())  // MEMOIZE
+        case 0x8c:  // SHORT_BINUNICODE, which MEMOIZE nearly always follows
+            try graph.push(.string(input.bytes(Int(input.byte()))))
+            guard input.next == 0x94 else { return }
+            _ = try input.byte()
+            graph.targets.append(graph.count - 1)
+        case 0x68: graph.stack.append(try graph.shareTarget(Int(input.byte())))  // BINGET
+        case 0x4b: try graph.push(.integer(Int(input.byte())))  // BININT1
+        case 0x88, 0x89: try graph.push(.bool(opcode == 0x88))
+        default: try apply(Unicode.Scalar(opcode))
         }
     }
 
@@ -75,127 +51,216 @@ struct PickleReader: ValueGraphReader {
         case "\u{80}": guard (2...5).contains(try input.byte()) else { throw .malformed }  // PROTO
         case "\u{95}": _ = try input.bytes(8)  // FRAME
         case "Q", "\u{98}": _ = try top()  // BINPERSID, READONLY_BUFFER
-        case "(": marks.append(stack.count)
-        case "0": _ = try marks.last == stack.count ? popToMark() : pop(1)
-        case "1": _ = try popToMark()
-        case "2": stack.append(try top())
-        case "p": try memoize(at: required(UInt64(input.text(until: "\n"))))
+        case "(":
+            graph.auxiliary.append(mark)
+            mark = graph.stack.count
+        case "0": graph.stack.truncate(to: try mark == graph.stack.count ? popMark() : below(1))
+        case "1": graph.stack.truncate(to: try popMark())
+        case "2": graph.stack.append(graph.share(try top()))
+        case "p": try memoize(at: input.decimal(until: "\n"))
         case "q": try memoize(at: input.littleEndian(1))
         case "r": try memoize(at: input.littleEndian(4))
-        case "\u{94}": memo.append(try top())
-        case "g": try stack.append(memo.element(at: required(Int(input.text(until: "\n")))))
-        case "h": try stack.append(memo.element(at: input.littleEndian(1)))
-        case "j": try stack.append(memo.element(at: input.littleEndian(4)))
-        case "a": try extend(.array, with: pop(1))
-        case "e", "\u{90}": try extend(.array, with: popToMark())
-        case "s": try extend(.map, with: pop(2))
-        case "u": try extend(.map, with: popToMark())
-        case "R", "\u{81}", "\u{92}":  // REDUCE, NEWOBJ, NEWOBJ_EX
-            let call = try pop(opcode == "\u{92}" ? 3 : 2)
-            try pushObject(graph.text(call[0]), graph[call[1]].items + call[2...])
-        case "i": try pushObject(readGlobal(), popToMark())  // INST
+        case "g": graph.stack.append(try graph.shareTarget(input.decimal(until: "\n")))
+        case "j": graph.stack.append(try graph.shareTarget(input.littleEndian(4)))
+        case "a": try extend(.array, above: below(1))
+        case "e", "\u{90}": try extend(.array, above: popMark())
+        case "s": try extend(.map, above: below(2))
+        case "u": try extend(.map, above: popMark())
+        case "R", "\u{81}":  // REDUCE, NEWOBJ
+            let (arguments, callee) = try (pop(), pop())
+            try pushObject(callee, arguments)
+        case "\u{92}":  // NEWOBJ_EX
+            let (keywords, arguments, callee) = try (pop(), pop(), pop())
+            let height = graph.stack.count
+            try graph.pushItems(of: graph[arguments])
+            graph.stack.append(keywords)
+            try pushObject(callee, graph.add(graph.container(.array, above: height)))
+        case "i":  // INST
+            let callee = try graph.add(readGlobal())
+            try pushObject(callee, graph.add(graph.container(.array, above: popMark())))
         case "o":  // OBJ
-            let call = try popToMark()
-            try pushObject(graph.text(required(call.first)), Array(call[1...]))
+            _ = try below(1)
+            let arguments = try graph.add(graph.container(.array, above: popMark() + 1))
+            try pushObject(pop(), arguments)
         case "b":  // BUILD
-            let state = try pop(1)[0]
-            try objects.setState(state, of: top(), in: &graph)
+            let (state, object) = try (pop(), top())
+            try objects.setState(state, of: object, in: &graph)
+        default: try graph.push(readValue(opcode))
+        }
+    }
+
+    /// Returns the value that an opcode pushes.
+    @inline(__always)
+    private mutating func readValue(_ opcode: Unicode.Scalar) throws(TranscodingError) -> Value {
+        switch opcode {
+        case "N": return .null
+        case "I", "L", "F": return try readNumberLine()  // INT, LONG, FLOAT
+        case "M": return try .integer(input.littleEndian(2))
+        case "J": return try .integer(Int(Int32(truncatingIfNeeded: input.littleEndian(4))))
+        case "\u{8a}": return try integer(twosComplement: readBytes(lengthSize: 1))
+        case "\u{8b}": return try integer(twosComplement: readBytes(lengthSize: 4))
+        case "G": return try .double(bitPattern: input.bigEndian(8))
+        case "U", "C": return try readBytes(lengthSize: 1)
+        case "T", "B", "X": return try readBytes(lengthSize: 4)
+        case "\u{8d}", "\u{8e}", "\u{96}": return try readBytes(lengthSize: 8)
+        case "S": return try readQuotedLine()
+        case "V": return try readUnicodeLine()
+        case "P": return try .string(input.bytes(until: "\n"))  // PERSID
+        case "]", ")", "\u{8f}":  // EMPTY_LIST, EMPTY_TUPLE, EMPTY_SET
+            return try graph.container(.array, above: graph.stack.count)
+        case "l", "t", "\u{91}":  // LIST, TUPLE, FROZENSET
+            return try graph.container(.array, above: popMark())
+        case "\u{85}", "\u{86}", "\u{87}":  // TUPLE1 to TUPLE3
+            return try graph.container(.array, above: below(Int(opcode.value) - 0x84))
+        case "}": return try graph.container(.map, above: graph.stack.count)
+        case "d": return try graph.container(.map, above: popMark())
+        case "c": return try readGlobal()
+        case "\u{93}":  // STACK_GLOBAL
+            let (name, module) = try (pop(), pop())
+            return try graph.qualifiedName(graph[module], graph[name])
         default: throw .malformed
         }
     }
 
-    private func top() throws(TranscodingError) -> ID { try required(stack.last) }
-
-    private mutating func pop(_ count: Int) throws(TranscodingError) -> [ID] {
-        guard stack.count - count >= marks.last ?? 0 else { throw .malformed }
-        let items = stack.suffix(count).map { $0 }
-        stack.removeLast(count)
-        return items
+    /// Returns the height of the stack without its top `count` items.
+    @inline(__always)
+    private func below(_ count: Int) throws(TranscodingError) -> Int {
+        guard graph.stack.count &- count >= mark else { throw .malformed }
+        return graph.stack.count &- count
     }
 
-    private mutating func popToMark() throws(TranscodingError) -> [ID] {
-        try pop(stack.count - required(marks.popLast()))
+    @inline(__always)
+    private func top() throws(TranscodingError) -> ID {
+        try graph.stack.element(at: graph.stack.count &- 1)
+    }
+
+    @inline(__always)
+    private mutating func pop() throws(TranscodingError) -> ID {
+        let height = try below(1)
+        defer { graph.stack.truncate(to: height) }
+        return graph.stack[height]
+    }
+
+    /// Removes the last mark, and returns the height of the stack at it.
+    @inline(__always)
+    private mutating func popMark() throws(TranscodingError) -> Int {
+        let outer = try graph.auxiliary.element(at: graph.auxiliary.count - 1)
+        graph.auxiliary.truncate(to: graph.auxiliary.count - 1)
+        return exchange(&mark, with: outer)
     }
 
     /// Python numbers the memo's entries consecutively, from 0 or (in Python 2) from 1.
-    private mutating func memoize(at index: UInt64) throws(TranscodingError) {
-        if memo.isEmpty, index == 1 { memo.append(try top()) }
-        guard index == memo.count else { throw .malformed }
-        memo.append(try top())
+    private mutating func memoize(at index: Int) throws(TranscodingError) {
+        let id = try top()
+        if graph.targets.isEmpty, index == 1 { graph.targets.append(id) }
+        guard index == graph.targets.count else { throw .malformed }
+        graph.targets.append(id)
     }
 
-    private mutating func pushObject(_ name: String?, _ arguments: [ID]) throws(TranscodingError) {
-        stack.append(try objects.add(name, arguments, to: &graph))
+    private mutating func pushObject(_ callee: ID, _ arguments: ID) throws(TranscodingError) {
+        let object = try objects.call(callee, with: arguments, in: &graph)
+        graph.stack.append(object)
     }
 
-    /// Adds items to the top of the stack. An object that receives items becomes a collection.
-    private mutating func extend(_ kind: ValueGraph.Kind, with items: [ID]) throws(TranscodingError)
+    /// Adds the items above a height to the container below them.
+    private mutating func extend(_ kind: ValueGraph.Kind, above height: Int)
+        throws(TranscodingError)
     {
-        let target = try top()
-        if graph[target].kind == .alias { try graph.replace(target, with: .init(kind: kind)) }
-        guard graph[target].kind == kind else { throw .malformed }
-        for item in items { try graph.append(item, to: target) }
+        let id = try graph.stack.element(at: height - 1)
+        if graph[id].kind == .alias { try objects.makeCollection(id, of: kind, in: &graph) }
+        var container = graph[id]
+        guard container.kind == kind else { throw .malformed }
+        try graph.extend(&container, above: height)
+        graph[id] = container
     }
 
-    private mutating func readBytes(lengthSize: Int) throws(TranscodingError) -> ArraySlice<UInt8> {
-        try input.bytes(input.littleEndian(lengthSize))
+    @inline(__always)
+    private mutating func readBytes(lengthSize: Int) throws(TranscodingError) -> Value {
+        try .string(input.bytes(input.littleEndian(lengthSize)))
     }
 
-    private mutating func readGlobal() throws(TranscodingError) -> String {
-        try input.text(until: "\n") + "." + input.text(until: "\n")
+    private mutating func readGlobal() throws(TranscodingError) -> Value {
+        let (module, name) = try (input.bytes(until: "\n"), input.bytes(until: "\n"))
+        return try graph.qualifiedName(.string(module), .string(name))
+    }
+
+    private mutating func readNumberLine() throws(TranscodingError) -> Value {
+        var digits = Value.string(try input.bytes(until: "\n"))
+        if graph.spells(digits, "00") || graph.spells(digits, "01") {
+            return .bool(graph.spells(digits, "01"))
+        }
+        if unsafe graph.bytes(of: digits).last == UInt8(ascii: "L") { digits.count -= 1 }
+        let text = unsafe String(decoding: graph.bytes(of: digits), as: UTF8.self)
+        if let integer = Int(text) { return .integer(integer) }
+        return try graph.number(digits)
     }
 
     /// Reads a string literal of Python 2.
-    private mutating func readQuotedLine() throws(TranscodingError) -> ArraySlice<UInt8> {
-        var line = SerializedInput(try input.bytes(until: "\n").dropFirst().dropLast())
-        var bytes: ArraySlice<UInt8> = []
+    private mutating func readQuotedLine() throws(TranscodingError) -> Value {
+        let content = Value.string(try input.bytes(until: "\n").dropFirst().dropLast())
+        var line = unsafe SerializedInput(graph.bytes(of: content))
+        let start = graph.text.count
         while var code = try? line.code() {
             if code == "\\" {
                 switch try line.code() {
                 case "n": code = "\n"
                 case "r": code = "\r"
                 case "t": code = "\t"
-                case "x": code = try Self.scalar(hexadecimal: line.bytes(2))
+                case "x": code = try Self.readScalar(digits: 2, from: &line)
                 case let other: code = other
                 }
             }
-            bytes.append(UInt8(code.value))
+            graph.text.append(UInt8(code.value))
         }
-        return bytes
+        return try graph.generated(since: start)
     }
 
     /// Reads `raw-unicode-escape`, which is Latin-1 with `\u` and `\U`.
-    private mutating func readUnicodeLine() throws(TranscodingError) -> ArraySlice<UInt8> {
-        var line = SerializedInput(try input.bytes(until: "\n"))
-        var bytes: ArraySlice<UInt8> = []
+    private mutating func readUnicodeLine() throws(TranscodingError) -> Value {
+        let content = Value.string(try input.bytes(until: "\n"))
+        var line = unsafe SerializedInput(graph.bytes(of: content))
+        let start = graph.text.count
         while var code = try? line.code() {
             if code == "\\" {
-                code = try Self.scalar(hexadecimal: line.bytes(line.code() == "u" ? 4 : 8))
+                code = try Self.readScalar(digits: line.code() == "u" ? 4 : 8, from: &line)
             }
-            UTF8.encode(code) { bytes.append($0) }
+            UTF8.encode(code) { graph.text.append($0) }
         }
-        return bytes
+        return try graph.generated(since: start)
     }
 
-    private static func scalar(hexadecimal digits: ArraySlice<UInt8>) throws(TranscodingError)
-        -> Unicode.Scalar
+    private static func readScalar(digits: Int, from line: inout SerializedInput)
+        throws(TranscodingError) -> Unicode.Scalar
     {
         var value: UInt32 = 0
-        for digit in digits { value = try value << 4 | UInt32(required(hexDigit(digit))) }
+        for _ in 0..<digits { value = try value << 4 | UInt32(required(hexDigit(line.byte()))) }
         return Unicode.Scalar(value) ?? "\u{fffd}"
     }
 
-    private static func integer(twosComplement bytes: ArraySlice<UInt8>) throws(TranscodingError)
-        -> ValueGraph.Value
-    {
-        guard bytes.last ?? 0 >= 0x80 else {
-            return try .integer(magnitude: bytes, isNegative: false)
+    private mutating func integer(twosComplement bytes: Value) throws(TranscodingError) -> Value {
+        let source = unsafe graph.bytes(of: bytes)
+        guard unsafe source.last ?? 0 >= 0x80 else {
+            return try graph.integer(magnitude: bytes, isNegative: false)
         }
-        var magnitude = bytes.map { ~$0 }
-        for index in magnitude.indices {
-            magnitude[index] &+= 1
-            if magnitude[index] != 0 { break }
+        let start = graph.text.count
+        var carry = 1
+        for index in 0..<bytes.count {
+            carry += unsafe Int(~source[index])
+            graph.text.append(UInt8(truncatingIfNeeded: carry))
+            carry >>= 8
         }
-        return try .integer(magnitude: magnitude[...], isNegative: true)
+        let magnitude = try graph.generated(since: start)
+        return try graph.integer(magnitude: magnitude, isNegative: true)
+    }
+}
+
+extension ValueGraph {
+    /// Returns `owner.name`.
+    mutating func qualifiedName(_ owner: Value, _ name: Value) throws(TranscodingError) -> Value {
+        let start = text.count
+        try appendText(of: owner)
+        text.append(ascii: ".")
+        try appendText(of: name)
+        return try generated(.name, since: start)
     }
 }

@@ -1,6 +1,19 @@
 /// The probable format of a value and the position of its payload, judged by a few bytes.
 struct SerializedLayout {
-    enum Format { case messagePack, pickle, php, igbinary, marshal, json }
+    enum Format {
+        case messagePack, pickle, php, igbinary, marshal, java, json
+
+        var serializer: Serializer? {
+            switch self {
+            case .messagePack: .messagePack
+            case .pickle: .pickle
+            case .php, .igbinary: .php
+            case .marshal: .marshal
+            case .java: .java
+            case .json: nil
+            }
+        }
+    }
 
     let format: Format
     /// The size of the cache library's header, or 0.
@@ -49,6 +62,7 @@ struct SerializedLayout {
         case ("\u{81}"..."\u{9f}", _), ("\u{dc}"..."\u{df}", _), ("\u{cc}", "\u{80}"):
             return .messagePack
         case ("\u{4}", "\u{8}"): return .marshal
+        case ("\u{ac}", "\u{ed}"): return .java
         case ("\0", "\0"): return unsafe bytes.begins("\0\0\0\u{2}") ? .igbinary : nil
         case (_, ":"): return last == ";" || last == "}" ? .php : nil
         case _ where last == ";" || last == "}":
@@ -66,11 +80,6 @@ struct SerializedLayout {
 }
 
 extension UnsafeRawBufferPointer {
-    fileprivate func begins(_ prefix: StaticString) -> Bool {
-        unsafe starts(
-            with: UnsafeRawBufferPointer(start: prefix.utf8Start, count: prefix.utf8CodeUnitCount))
-    }
-
     /// Returns the position after the first `delimiter`, if that is near enough to end a header.
     fileprivate func offset(after delimiter: Unicode.Scalar) -> Int? {
         unsafe prefix(80).firstIndex(of: UInt8(ascii: delimiter)).map { $0 + 1 }

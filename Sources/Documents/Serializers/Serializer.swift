@@ -6,10 +6,8 @@ package enum Serializer: Hashable, Sendable {
     /// PHP's `serialize`, its session format, or igbinary.
     case php
     case marshal
-
-    /// Back references may expand a value to this many bytes, plus `maxExpansion` times its size.
-    private static let baseOutputLimit = 1 << 20
-    private static let maxExpansion = 64
+    /// Java's `ObjectOutputStream`.
+    case java
 
     /// Returns false if `transcode` is certain not to recognise `bytes`. Takes constant time.
     package static func mayHaveWritten(_ bytes: UnsafeRawBufferPointer) -> Bool {
@@ -17,16 +15,17 @@ package enum Serializer: Hashable, Sendable {
     }
 
     /// The words that `transcode` writes of its own, apart from hexadecimal digits and base64.
-    package static let generatedWords = ["null", "true", "false", "NaN", "Infinity", "Circular"]
+    package static let generatedWords = [
+        "null", "true", "false", "NaN", "Infinity", "Circular", "items", "value", "state",
+    ]
 
     /// Returns whether `bytes` may be serialised, in a format that stores its strings unchanged.
     package static func hasVerbatimStrings(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard let layout = unsafe SerializedLayout(of: bytes) else { return false }
         switch layout.format {
         case .messagePack, .php, .igbinary, .marshal: return true
-        case .pickle:
-            return (3...5).contains { unsafe bytes[layout.start...].starts(with: [0x80, $0]) }
-        case .json: return false
+        case .pickle: return unsafe bytes[layout.start] == 0x80 && bytes[layout.start + 1] >= 3
+        case .java, .json: return false
         }
     }
 
@@ -37,18 +36,14 @@ package enum Serializer: Hashable, Sendable {
     package static func transcode(
         _ bytes: UnsafeRawBufferPointer, after header: ArraySlice<UInt8> = [], limit: Int
     ) -> Transcoding {
-        guard let layout = unsafe SerializedLayout(of: bytes) else { return .unrecognized }
-        let payload = unsafe [UInt8](bytes.assumingMemoryBound(to: UInt8.self))[layout.start...]
-        let limit = min(limit, baseOutputLimit + maxExpansion * payload.count)
-        switch layout.format {
-        case .messagePack: return MessagePackReader.transcode(payload, as: .messagePack, limit)
-        case .pickle: return PickleReader.transcode(payload, as: .pickle, limit)
-        case .php: return PHPReader.transcode(payload, as: .php, limit)
-        case .igbinary: return IgbinaryReader.transcode(payload, as: .php, limit)
-        case .marshal where unsafe header == [1] || layout.start == 1 && bytes[0] == 0:
-            return RailsEntryReader.transcode(payload, as: .marshal, limit)
-        case .marshal: return MarshalReader.transcode(payload, as: .marshal, limit)
-        case .json: return JSONPayloadReader.transcode(payload, as: nil, limit)
+        let transcoder = Transcoder()
+        defer { withExtendedLifetime(transcoder) {} }
+        do {
+            let serializer = try unsafe transcoder.read(bytes, after: header)
+            let json = try unsafe Array(transcoder.write(limit: limit))
+            return .document(json, serializer, transcoder.annotations)
+        } catch {
+            return error == .oversized ? .oversized : .unrecognized
         }
     }
 }
@@ -60,31 +55,28 @@ package enum Transcoding: Hashable, Sendable {
     /// The value exceeds a limit on depth, work or output.
     case oversized
     /// Compact JSON in valid UTF-8. The serializer is nil for JSON behind a library's header.
-    /// `binary` has the ascending ranges of the base64 that stands for bytes other than UTF-8.
-    case document([UInt8], Serializer?, binary: [Range<Int>] = [])
+    case document([UInt8], Serializer?, JSONAnnotations = JSONAnnotations())
 }
 
-enum TranscodingError: Error { case malformed, oversized }
+package enum TranscodingError: Error { case malformed, oversized }
 
-/// A parser of one format.
-protocol ValueGraphReader {
-    init(_ bytes: ArraySlice<UInt8>)
-    var graph: ValueGraph { get }
-    /// Adds the whole input to `graph`, and returns the root.
-    mutating func readDocument() throws(TranscodingError) -> ValueGraph.ID
-}
-
-extension ValueGraphReader {
-    fileprivate static func transcode(
-        _ bytes: ArraySlice<UInt8>, as serializer: Serializer?, _ limit: Int
-    ) -> Transcoding {
-        var reader = Self(bytes)
-        do {
-            let root = try reader.readDocument()
-            let (json, binary) = try ValueGraphWriter.json(of: root, in: reader.graph, limit: limit)
-            return .document(json, serializer, binary: binary)
-        } catch {
-            return error == .oversized ? .oversized : .unrecognized
-        }
+/// The strings in the JSON of a serialised value that stand for something else.
+package struct JSONAnnotations: Hashable, Sendable {
+    /// A `"[Circular]"`.
+    package struct Reference: Hashable, Sendable {
+        /// The offset of the opening quote.
+        package let offset: Int
+        /// The place at which the value is written; nil if that is within a member's name.
+        package let target: Range<Int>?
     }
+
+    /// The ascending ranges of the base64 that stands for bytes other than UTF-8.
+    package var binary: [Range<Int>] = []
+    /// The offsets of the strings in which objects have encoded themselves.
+    package var opaque: [Int] = []
+    package var references: [Reference] = []
+
+    package init() {}
+
+    package var isEmpty: Bool { binary.isEmpty && opaque.isEmpty && references.isEmpty }
 }

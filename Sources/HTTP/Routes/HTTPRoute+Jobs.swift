@@ -72,6 +72,7 @@ extension HTTPRoute {
             "rejected": .integer, "expected": .integer.orNull, "parts": parts,
             "workers": .array(of: worker), "errors": .array(of: error),
             "unreadable_values": .integer, "untested_values": .integer,
+            "unrecognized_values": .integer,
         ])
     }
 }

@@ -198,8 +198,8 @@ package final class CoordinatedGrep {
     }
 
     /// Removes and returns up to one batch of hits in order, stopping at the end of the page or
-    /// where a replica could still deliver an earlier key. Entries that only report an unreadable
-    /// or untested value are counted instead of returned.
+    /// where a replica could still deliver an earlier key. Entries that only report a value
+    /// that could not be read or tested are counted instead of returned.
     func take() -> HitList {
         var hits = HitList()
         var lastLine = 0
@@ -217,7 +217,7 @@ package final class CoordinatedGrep {
             let totals = hits.entries[hits.count - 1].totals
             let isReported =
                 totals.encodings.isReported && confirming == nil
-                && query.target != .unreadableValues
+                && !query.target.isListing
             if isReported, totals.matchingLines == 0, !summary.limitReached {
                 summary.count(totals.encodings)
                 lastReported = hits.lastPosition(in: query.order)
@@ -322,6 +322,7 @@ extension GrepSummary {
     fileprivate mutating func count(_ encodings: GrepEncodings) {
         if encodings.isUnreadable { unreadableValues += 1 }
         if encodings.contains(.untested) { untestedValues += 1 }
+        if encodings.contains(.unrecognized) { unrecognizedValues += 1 }
         if encodings.contains(.untimed) { untimedValues += 1 }
     }
 

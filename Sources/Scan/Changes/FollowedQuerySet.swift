@@ -161,9 +161,10 @@ struct FollowedQuerySet {
         for part in parts where !patterns.decoding.isSubset(of: matching) {
             guard part.valueForms != .plain else { continue }
             guard decodingBudget > 0 else { return matching.union(patterns.decoding) }
-            let (text, isComplete, _) = part.textToIndex()
-            decodingBudget -= isComplete ? text.count : decodingBudget
-            matching.formUnion(isComplete ? candidates(inDecoded: text) : patterns.decoding)
+            let decoded = part.textToIndex()
+            decodingBudget -= decoded.isComplete ? decoded.text.count : decodingBudget
+            matching.formUnion(
+                decoded.isComplete ? candidates(inDecoded: decoded.text) : patterns.decoding)
         }
         return matching
     }

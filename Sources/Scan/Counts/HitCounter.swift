@@ -38,14 +38,16 @@ struct HitCounter {
 
     /// Counts a matching document. `value` is needed only if `readsValues`, and not for a
     /// collection, whose elements are counted as they are selected.
+    ///
+    /// - Parameter isPlain: Whether the value is known to have no encoding.
     @inline(__always)
     mutating func add(
-        _ record: RecordView, value: UnsafeRawBufferPointer?, at time: RecordTime?, count: Int
+        _ record: RecordView, value: UnsafeRawBufferPointer?, isPlain: Bool = false,
+        at time: RecordTime?, count: Int
     ) {
         if readsValues {
             guard let value else { return }
-            let isFound = extractor?.forEachValue(inString: value) { table.add($0, 1) }
-            if isFound != true { table[.ungrouped] += 1 }
+            tally(extractor?.forEachValue(inString: value, isPlain: isPlain) { table.add($0, 1) })
         } else if isTotal {
             table.addToOnlyGroup(count)
         } else if let interval {
@@ -56,6 +58,17 @@ struct HitCounter {
             let end = KeyFolder.end(in: key, from: prefixLength)
             table.add(UnsafeRawBufferPointer(rebasing: key[..<end]), count)
         }
+    }
+
+    /// Counts a matching string that has just been read.
+    mutating func add(_ record: RecordView, _ value: SerializedValue) {
+        guard readsValues else { return add(record, value: nil, at: nil, count: 1) }
+        tally(extractor?.forEachValue(in: value) { table.add($0, 1) })
+    }
+
+    @inline(__always)
+    private mutating func tally(_ outcome: JSONExtractor.Outcome?) {
+        if outcome != .found { table[outcome == .untested ? .untested : .ungrouped] += 1 }
     }
 
     /// Counts the matches that the matcher has just found in a value of one line.
@@ -86,10 +99,12 @@ struct HitCounter {
     }
 
     /// Counts the JSON values in a hash or in a selected element, which may have no document.
-    mutating func add(document: [UInt8]?, isFields: Bool) {
-        if document?.withUnsafeBytes({ extract(from: $0, isFields: isFields) }) != true {
-            table[.ungrouped] += 1
+    mutating func add(document: DocumentText?) {
+        guard let document else { return tally(.missing) }
+        let outcome = document.json.withUnsafeBytes {
+            extractor?.forEachValue(in: $0, document.kind) { table.add($0, 1) }
         }
+        tally(outcome)
     }
 
     /// Empties the table into a hit of `record`. Each line has a group's name, and its count as the
@@ -106,10 +121,6 @@ struct HitCounter {
         }
         block.removeAll(keepingCapacity: block.count < 4096)
         table.removeAll()
-    }
-
-    private mutating func extract(from text: UnsafeRawBufferPointer, isFields: Bool) -> Bool? {
-        extractor?.forEachValue(in: text, isFields: isFields) { table.add($0, 1) }
     }
 }
 

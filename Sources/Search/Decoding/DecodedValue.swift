@@ -9,7 +9,8 @@ package struct DecodedValue {
         var text: DecodedText
         /// Whether the next layer comes from streams in this one.
         var isCompressed = false
-        /// The layer's lines with their runs of base64 decoded once, twice, and so on.
+        /// The layer's lines with the strings of Kryo restored, if it has any, and with their runs
+        /// of base64 decoded once, twice, and so on.
         var expansions: [DecodedText] = []
         /// The ranges of the base64 that transcoding has written for binary strings.
         var binary: [Range<Int>] = []
@@ -33,16 +34,20 @@ package struct DecodedValue {
 
     /// The maximum number of bytes that the streams of one value may yield.
     package static let maxBytes = 16 << 20
-    private static let maxDepth = 3
+    static let maxDepth = 3
     /// Text beside a stream is part of the decoded text if it is longer than a library's header.
-    private static let maxHeaderBytes = 128
+    static let maxHeaderBytes = 128
 
     /// The layers, starting with the stored bytes.
     private(set) var layers: [Layer] = []
     /// Each stored column without the wrappers around all of it; nil if they are not intact.
     private var contents: [[UInt8]?]
-    /// The ranges of binary strings, by index in `contents`.
-    private var binaryOfContents: [Int: [Range<Int>]] = [:]
+    /// The annotations of the columns that were transcoded, by index in `contents`.
+    private var annotations: [JSONAnnotations?]
+    /// Whether a column is binary data that was neither decoded nor transcoded.
+    private var hasUnknownBinary = false
+    /// The wrappers of the stored bytes, if the caller has removed them already.
+    private var unwrapped: [ValueDecoder.Payload]?
     /// The total size of the streams' and runs' contents.
     private var producedBytes = 0
     private var decoder: ValueDecoder
@@ -56,8 +61,16 @@ package struct DecodedValue {
 
     /// Decodes each of the ascending `columns` of an element in its place.
     package init(element: UnsafeRawBufferPointer, columns: [Range<Int>], limit: Int = maxBytes) {
-        decoder = ValueDecoder(limit: limit)
-        contents = columns.map { _ in nil }
+        unsafe self.init(element, columns, ValueDecoder(limit: limit), unwrapped: nil)
+    }
+
+    /// - Parameter unwrapped: The result of `decoder.unwrap` for the only column, if it is known.
+    init(
+        _ element: UnsafeRawBufferPointer, _ columns: [Range<Int>], _ decoder: ValueDecoder,
+        unwrapped: [ValueDecoder.Payload]?
+    ) {
+        (self.decoder, self.unwrapped) = (decoder, unwrapped)
+        (contents, annotations) = (columns.map { _ in nil }, columns.map { _ in nil })
         layers.reserveCapacity(2)
         var next: DecodedText? = unsafe DecodedText(copying: element)
         var inner = columns.enumerated().map { Column(range: $1, root: $0) }
@@ -73,8 +86,18 @@ package struct DecodedValue {
     /// The `document` before its syntax is checked, for callers that parse it anyway.
     package var content: [UInt8]? { contents.first ?? nil }
 
+    /// The `content`, with what a path must know about its strings.
+    package var documentText: DocumentText? {
+        content.map { DocumentText($0, annotations[0].map(DocumentKind.serialized) ?? .json) }
+    }
+
     /// The reasons why a part of the value could not be decoded.
     package var failures: GrepEncodings { decoder.failures }
+
+    /// The `failures`, or else `unrecognized` if a part is binary data of an unknown format.
+    package var problems: GrepEncodings {
+        failures.isEmpty && hasUnknownBinary ? .unrecognized : failures
+    }
 
     /// Whether a serialized column is too large to have a document. Its bytes remain readable.
     package var exceedsTranscodingLimit: Bool { decoder.exceedsTranscodingLimit }
@@ -90,7 +113,9 @@ package struct DecodedValue {
 
     private var innermost: DecodedText {
         let layer = layers[layers.count - 1]
-        guard let expanded = layer.expansions.last else { return layer.text }
+        guard let expanded = layer.expansions.last, !expanded.encodings.contains(.kryo) else {
+            return layer.text
+        }
         return unsafe layer.text.bytes.withUnsafeBytes { unsafe $0.isJSONRecord }
             ? layer.text : expanded
     }
@@ -105,12 +130,13 @@ package struct DecodedValue {
         return lines
     }
 
-    /// Appends the documents that a path can reach within encoded strings. Returns false if there
-    /// are more than the limit allows.
+    /// Appends the documents that a path can reach within encoded strings. Returns false if a
+    /// string could not be read.
     package func appendEmbeddedDocuments(to lines: inout [UInt8]) -> Bool {
-        unsafe content?.withUnsafeBytes {
-            unsafe ValueForms(of: $0) != .encoded || EmbeddedDocuments.appendAll(in: $0, to: &lines)
-        } ?? true
+        guard let text = documentText else { return true }
+        return unsafe text.json.withUnsafeBytes {
+            unsafe EmbeddedDocuments.appendAll(in: $0, text.kind, to: &lines)
+        }
     }
 
     /// Returns `text` for a reader: a JSON string that encodes an object or array, such as the body
@@ -165,19 +191,20 @@ package struct DecodedValue {
         var (layer, inner) = (Layer(text: text), DecodedText(bytes: [], encodings: text.encodings))
         var (places, runs) = ([Column](), [ValueDecoder.Payload]())
         var (copied, scanned) = (0, 0)
+        var kryo = DecodedText(bytes: [], encodings: text.encodings.union(.kryo))
         unsafe text.bytes.withUnsafeBytes { bytes in
             for entry in columns {
                 let column = entry.range
-                let payloads = unsafe decoder.unwrap(bytes.part(column), depth: depth)
+                let payloads =
+                    unsafe unwrapped.take() ?? decoder.unwrap(bytes.part(column), depth: depth)
                 let gaps = Self.gaps(in: column, between: payloads)
                 var root = entry.root
                 // A stream within a serialized object is one of its strings, and not a wrapper.
                 if let index = root,
-                    let (json, binary) = unsafe decoder.transcode(
+                    let (json, notes) = unsafe decoder.transcode(
                         bytes.part(column), after: entry.header)
                 {
-                    if !binary.isEmpty { binaryOfContents[index] = binary }
-                    (contents[index], root) = (json.bytes, nil)
+                    (contents[index], annotations[index], root) = (json.bytes, notes, nil)
                     serializers.formUnion(text.encodings.union(json.encodings))
                 } else if exceedsTranscodingLimit {
                     root = nil
@@ -187,6 +214,13 @@ package struct DecodedValue {
                 }
                 let hasOtherData = gaps.contains { $0.count > Self.maxHeaderBytes }
                 let isWrapper = payloads.count == 1 && !hasOtherData && failures.isEmpty
+                if root != nil, !isWrapper, unsafe bytes.part(column).isBinary {
+                    hasUnknownBinary = hasUnknownBinary || payloads.isEmpty || hasOtherData
+                    if unsafe KryoText.exists(in: bytes.part(column)) {
+                        if kryo.bytes.isEmpty { kryo.bytes = text.bytes }
+                        unsafe KryoText.restore(column, of: bytes, in: &kryo.bytes)
+                    }
+                }
                 // Nothing has been removed from the text outside the columns.
                 runs += unsafe decoder.runs(
                     in: bytes, scanned..<column.lowerBound, depth: Self.maxDepth)
@@ -211,7 +245,7 @@ package struct DecodedValue {
             }
             runs += unsafe decoder.runs(in: bytes, scanned..<bytes.count, depth: Self.maxDepth)
         }
-        layer.expansions = expansions(of: text, runs)
+        layer.expansions = (kryo.bytes.isEmpty ? [] : [kryo]) + expansions(of: text, runs)
         layers.append(layer)
         guard !places.isEmpty else { return nil }
         if copied < text.bytes.count { inner.bytes += text.bytes[copied...] }
@@ -228,7 +262,7 @@ package struct DecodedValue {
             guard let content = contents[index] else { continue }
             text.bytes += stored[copied..<column.lowerBound]
             let start = text.bytes.count
-            for range in binaryOfContents[index] ?? [] {
+            for range in annotations[index]?.binary ?? [] {
                 binary.append(start + range.lowerBound..<start + range.upperBound)
             }
             text.bytes += content

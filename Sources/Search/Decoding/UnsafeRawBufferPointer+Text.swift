@@ -43,6 +43,32 @@ extension UnsafeRawBufferPointer {
         return true
     }
 
+    /// Whether the first 4 KiB have invalid UTF-8, or a control character that neither text nor a
+    /// terminal's output has.
+    package var isBinary: Bool {
+        let end = Swift.min(count, 4096)
+        var index = 0
+        while index < end {
+            // The final block overlaps the one before it.
+            let block = Swift.min(index, count &- 16)
+            if block >= 0 {
+                let others =
+                    unsafe ~grepvine_lanes_between(address(block), 32, 127) &>> (index &- block)
+                // A branch lets the processor load the next block before it has tested this one.
+                guard others != 0 else {
+                    index &+= 16
+                    continue
+                }
+                index &+= others.trailingZeroBitCount
+            }
+            guard let (scalar, length) = unsafe UTF8Decoding.scalar(in: self, at: index),
+                scalar >= 32 || (7...13).contains(scalar) || scalar == 27
+            else { return true }
+            index += length
+        }
+        return false
+    }
+
     /// Whether the text is JSON, or has an object or array between tabs, as an element may.
     var isJSONRecord: Bool {
         if unsafe JSONNode(self) != nil { return true }

@@ -35,7 +35,7 @@ struct ValueDecoder {
 
     /// Returns the JSON of a value that a serializer has written, or nil for any other value.
     mutating func transcode(_ bytes: UnsafeRawBufferPointer, after header: ArraySlice<UInt8>)
-        -> (json: DecodedText, binary: [Range<Int>])?
+        -> (json: DecodedText, annotations: JSONAnnotations)?
     {
         guard unsafe Serializer.mayHaveWritten(bytes), !exceedsTranscodingLimit else { return nil }
         switch unsafe Serializer.transcode(bytes, after: header, limit: limit - transcodedBytes) {
@@ -43,18 +43,10 @@ struct ValueDecoder {
         case .oversized:
             (exceedsTranscodingLimit, work) = (true, work + limit)
             return nil
-        case .document(let json, let serializer, let binary):
+        case .document(let json, let serializer, let annotations):
             transcodedBytes += json.count
             work += json.count
-            let encoding: GrepEncodings =
-                switch serializer {
-                case .messagePack: .messagePack
-                case .pickle: .pickle
-                case .php: .php
-                case .marshal: .marshal
-                case nil: .header
-                }
-            return (DecodedText(bytes: json, encodings: encoding), binary)
+            return (DecodedText(bytes: json, encodings: GrepEncodings(serializer)), annotations)
         }
     }
 
@@ -187,5 +179,19 @@ extension [UInt8] {
         }
         output += self[copied...]
         return output
+    }
+}
+
+extension GrepEncodings {
+    /// Creates the encoding of a serialized value. Nil stands for JSON behind a library's header.
+    init(_ serializer: Serializer?) {
+        switch serializer {
+        case .messagePack: self = .messagePack
+        case .pickle: self = .pickle
+        case .php: self = .php
+        case .marshal: self = .marshal
+        case .java: self = .java
+        case nil: self = .header
+        }
     }
 }

@@ -9,7 +9,7 @@ package enum ValueForms: UInt8, Sendable {
     case quoted
     /// The value has other JSON escapes.
     case escaped
-    /// The value has a compressed stream or base64, or is serialized.
+    /// The value has a compressed stream, base64 or the strings of Kryo, or is serialized.
     case encoded
 
     /// Creates the case whose raw value is in the two lowest bits.
@@ -20,6 +20,7 @@ package enum ValueForms: UInt8, Sendable {
     package init(of bytes: UnsafeRawBufferPointer) {
         if unsafe Self.mayBeWrapped(bytes)
             || Base64Run.first(in: bytes, from: 0, hasStream: { _ in true }) != nil
+            || KryoText.exists(in: bytes)
         {
             self = .encoded
         } else if let first = unsafe JSONEscapes.first(in: bytes, from: 0) {

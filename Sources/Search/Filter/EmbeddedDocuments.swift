@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineDocuments
 
-/// The objects and arrays that the strings of one document hold, decoded on demand and within one
-/// limit. Their nodes are valid as long as this object lives.
+/// What the strings of one document stand for. Their documents are decoded on demand and within one
+/// limit, and the nodes of those are valid as long as this object lives.
 @safe final class EmbeddedDocuments {
     /// The strings that a path may step into.
     enum Scope {
@@ -13,31 +13,65 @@ import GrepvineDocuments
         case encoded
     }
 
+    /// What a step finds in a string.
+    enum Content {
+        /// Only the string itself.
+        case text
+        /// An object or array, or the scalar that a serializer has written into a field.
+        case document(JSONNode)
+        /// The object or array for which a `"[Circular]"` stands; nil if no path leads to that.
+        case reference(JSONNode?)
+        /// Bytes that are neither text nor decoded, a damaged stream, or data beyond a limit.
+        case unread
+    }
+
     /// The maximum number of strings within each other. The index removes as many levels of
     /// escapes, and one for the innermost document's own.
     static let maxDepth = 3
+    /// The limit on `size`, and the bookkeeping for a string that counts towards it.
+    private static let (maxBytes, bytesPerString) = (2 * DecodedValue.maxBytes, 128)
 
     private let root: JSONNode
     private let scope: Scope
-    private var known: [JSONNode: JSONNode?] = [:]
+    private let kind: DocumentKind
+    private var known: [JSONNode: Content] = [:]
+    /// The strings of base64 that stand for the bytes of a serialized value.
+    private var binary: Set<JSONNode> = []
+    /// The strings in which objects have encoded themselves.
+    private var opaque: Set<JSONNode> = []
+    private var references: [JSONNode: JSONNode?] = [:]
     /// The decoded texts, which this object owns.
     private var texts: [UnsafeMutableRawBufferPointer] = unsafe []
     /// The number of bytes that decoding has produced.
     private(set) var size = 0
-    /// False if a string was damaged or exceeded a limit.
-    private(set) var isComplete = true
     /// Whether the index and the prefilters know that the document has encoded strings.
-    private lazy var isKnownAsEncoded = unsafe ValueForms(of: root.bytes) == .encoded
-    private let isFields: Bool
+    private lazy var isKnownAsEncoded = unsafe kind.hasEncodedStrings(in: root.bytes)
 
-    init(in root: JSONNode, scope: Scope, isFields: Bool = false) {
-        (self.root, self.scope, self.isFields) = (root, scope, isFields)
+    init(in root: JSONNode, _ kind: DocumentKind, scope: Scope) {
+        (self.root, self.kind, self.scope) = (root, kind, scope)
+        annotate(root, kind)
     }
 
     deinit { for index in unsafe texts.indices { unsafe texts[index].deallocate() } }
 
+    private func annotate(_ document: JSONNode, _ kind: DocumentKind) {
+        guard case .serialized(let annotations) = kind else { return }
+        for range in annotations.binary {
+            binary.insert(document.part(range.lowerBound - 1..<range.upperBound + 1))
+        }
+        for offset in annotations.opaque { opaque.insert(document.part(offset..<offset + 1)) }
+        for reference in annotations.references {
+            let marker = document.part(reference.offset..<reference.offset + 1)
+            references[marker] = .some(reference.target.map(document.part))
+        }
+    }
+
     /// Returns false if a string certainly holds no document. Nothing is decompressed.
-    @Sendable static func mayExist(in string: JSONNode) -> Bool {
+    ///
+    /// - Parameter mayBeEncoded: Whether to consider other documents than JSON.
+    @Sendable static func mayExist(in string: JSONNode, mayBeEncoded: Bool) -> Bool {
+        // JSON begins with a bracket or with whitespace, either of which may be escaped.
+        guard unsafe mayBeEncoded || "{[ \\".utf8.contains(string.bytes[1]) else { return false }
         var (buffer, mayExist) = ([UInt8](), false)
         unsafe string.withText(buffer: &buffer) { text in
             let first = unsafe text.first { $0 > UInt8(ascii: " ") }
@@ -45,87 +79,111 @@ import GrepvineDocuments
             mayExist =
                 unsafe first == UInt8(ascii: "{") && last == UInt8(ascii: "}")
                 || first == UInt8(ascii: "[") && last == UInt8(ascii: "]")
-                || ValueForms.mayBeWrapped(text)
+                || mayBeEncoded && ValueForms.mayBeWrapped(text)
         }
         return mayExist
     }
 
+    func isReference(_ node: JSONNode) -> Bool { !references.isEmpty && references[node] != nil }
+
+    /// Returns whether a string is bytes that are not text, and that hold no document.
+    func isUnreadBinary(_ node: JSONNode) -> Bool {
+        guard node.isString, isBinary(node) else { return false }
+        if case .document = content(of: node) { return false }
+        return true
+    }
+
+    private func isBinary(_ string: JSONNode) -> Bool {
+        guard isField(string) else { return !binary.isEmpty && binary.contains(string) }
+        var (buffer, isBinary) = ([UInt8](), false)
+        unsafe string.withText(buffer: &buffer) { isBinary = unsafe $0.isBinary }
+        return isBinary
+    }
+
+    private func isField(_ string: JSONNode) -> Bool { kind.isFields && string.stringDepth == 0 }
+
     /// Returns the scalar that a serializer has written into a field, or else the node itself.
     func deserialized(_ node: JSONNode) -> JSONNode {
-        guard node.isString, isEncodedField(node), let value = document(in: node) else {
-            return node
+        guard node.isString, isField(node), case .document(let value) = content(of: node),
+            !value.isContainer
+        else { return node }
+        return value
+    }
+
+    /// - Parameter isPassing: Whether a descendant segment only passes the string. It expects no
+    ///   encoding that the index has not seen, as in very short base64.
+    func content(of string: JSONNode, isPassing: Bool = false) -> Content {
+        guard scope != .none else { return .text }
+        if !references.isEmpty, let target = references[string] { return .reference(target) }
+        let mayBeEncoded = !isPassing || isField(string) || isKnownAsEncoded
+        guard Self.mayExist(in: string, mayBeEncoded: mayBeEncoded) else {
+            return undecoded(string)
         }
-        return value.isContainer ? node : value
+        if let content = known[string] { return content }
+        var content = decode(string)
+        if case .text = content { content = undecoded(string) }
+        known[string] = content
+        return content
     }
 
-    private func isEncodedField(_ string: JSONNode) -> Bool {
-        unsafe isFields && string.stringDepth == 0
-            && string.text.withUnsafeBytes(ValueForms.init(of:)) == .encoded
+    private func undecoded(_ string: JSONNode) -> Content {
+        isBinary(string) || !opaque.isEmpty && opaque.contains(string) ? .unread : .text
     }
 
-    /// Returns the object or array that a string holds, or a field's serialized scalar, or nil.
-    func document(in string: JSONNode) -> JSONNode? {
-        guard scope != .none, Self.mayExist(in: string) else { return nil }
-        if let result = known[string] { return result }
-        let isField = isEncodedField(string)
-        // A collection is probed as it is stored, without the escapes of its object.
-        if isField { isKnownAsEncoded = true }
-        var document: JSONNode?
-        if let text = decode(string.text, allowsScalar: isField) {
-            let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: text.count, alignment: 1)
-            unsafe copy.copyBytes(from: text)
-            unsafe texts.append(copy)
-            document = unsafe JSONNode(UnsafeRawBufferPointer(copy))
-            document?.stringDepth = string.stringDepth + 1
-            if string.stringDepth == Self.maxDepth { isComplete = false }
-        }
-        known[string] = .some(document)
-        return document
-    }
-
-    private func decode(_ content: [UInt8], allowsScalar: Bool) -> [UInt8]? {
+    private func decode(_ string: JSONNode) -> Content {
         func isContainer(_ text: [UInt8]) -> Bool {
             unsafe text.withUnsafeBytes { unsafe JSONNode($0)?.isContainer == true }
         }
-        size += content.count + Self.bytesPerString
+        let stored = string.text
+        size += stored.count + Self.bytesPerString
         let limit = Self.maxBytes - size
-        guard limit > 0 else {
-            isComplete = false
-            return nil
-        }
-        if isContainer(content) { return content }
-        guard scope == .encoded else { return nil }
-        let value = unsafe content.withUnsafeBytes {
+        guard limit > 0 else { return .unread }
+        if isContainer(stored) { return add(DocumentText(stored, .json), in: string) }
+        guard scope == .encoded else { return .text }
+        let value = unsafe stored.withUnsafeBytes {
             unsafe DecodedValue($0, limit: min(limit, DecodedValue.maxBytes))
         }
         size += value.size
-        guard let text = value.content,
-            isContainer(text) || allowsScalar && !value.serializers.isEmpty
-        else {
-            if !value.failures.isEmpty || value.exceedsTranscodingLimit { isComplete = false }
-            return nil
-        }
-        if !isKnownAsEncoded { isComplete = false }
-        return text
+        guard let text = value.documentText,
+            isContainer(text.json) || isField(string) && !value.serializers.isEmpty
+        else { return value.problems.isEmpty && !value.exceedsTranscodingLimit ? .text : .unread }
+        // A collection is probed as it is stored, without the escapes of its object.
+        if isField(string) { isKnownAsEncoded = true }
+        return isKnownAsEncoded ? add(text, in: string) : .unread
     }
 
-    /// The limit on `size`, and the bookkeeping for a string that counts towards it.
-    private static let (maxBytes, bytesPerString) = (2 * DecodedValue.maxBytes, 128)
+    private func add(_ text: DocumentText, in string: JSONNode) -> Content {
+        guard string.stringDepth < Self.maxDepth else { return .unread }
+        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: text.json.count, alignment: 1)
+        unsafe copy.copyBytes(from: text.json)
+        unsafe texts.append(copy)
+        guard var document = unsafe JSONNode(UnsafeRawBufferPointer(copy)) else { return .unread }
+        document.stringDepth = string.stringDepth + 1
+        annotate(document, text.kind)
+        return .document(document)
+    }
 
-    /// Appends a line for each document that a path can reach in the strings of a JSON text.
-    /// Returns false if a limit was reached.
-    static func appendAll(in text: UnsafeRawBufferPointer, to lines: inout [UInt8]) -> Bool {
-        guard let root = unsafe JSONNode(text) else { return true }
-        let embedded = EmbeddedDocuments(in: root, scope: .encoded)
+    /// Appends a line for each document that a path can reach in the encoded strings of a JSON
+    /// text. Returns false if a string is unread, so that a condition may hold for all we know.
+    static func appendAll(
+        in text: UnsafeRawBufferPointer, _ kind: DocumentKind, to lines: inout [UInt8]
+    ) -> Bool {
+        guard unsafe kind.isFields || kind.hasEncodedStrings(in: text),
+            let root = unsafe JSONNode(text)
+        else { return true }
+        let embedded = EmbeddedDocuments(in: root, kind, scope: .encoded)
+        var isComplete = true
         func visit(_ string: JSONNode) {
-            guard string.stringDepth < maxDepth, let document = embedded.document(in: string) else {
-                return
+            switch embedded.content(of: string) {
+            case .text, .reference(_?): break
+            case .unread, .reference(nil): isComplete = false
+            case .document(let document):
+                unsafe lines.append(raw: document.bytes)
+                lines.append(10)
+                document.forEachString(visit)
             }
-            unsafe lines.append(raw: document.bytes)
-            lines.append(10)
-            document.forEachString(visit)
         }
         root.forEachString(visit)
-        return withExtendedLifetime(embedded) { embedded.size < maxBytes }
+        return withExtendedLifetime(embedded) { isComplete }
     }
 }

@@ -3,13 +3,23 @@ import GrepvineDocuments
 
 /// Evaluates one query or condition on one document, within a limit on its work. This type defines
 /// the meaning of paths (docs/design/documents.md). The document must outlive the evaluator.
+///
+/// A test has three results, as in SQL. It is nil if it depends on a string that could not be read.
 final class JSONEvaluator {
-    /// A limit was reached, or a string could not be decoded.
+    /// A limit was reached.
     private struct Untestable: Error {}
+
+    /// The result of a query.
+    private struct Selection {
+        var nodes: [JSONNode] = []
+        /// Whether a string that could not be read may hold further nodes.
+        var isPartial = false
+    }
 
     /// The value of an operand.
     private enum Value {
         case nothing
+        case unknown
         case scalar(JSONScalar)
         case node(JSONNode)
 
@@ -31,18 +41,18 @@ final class JSONEvaluator {
     /// The number of nodes in `absoluteResults` and in the lists of the segments in progress.
     private var heldNodes = 0
     /// The nodes of each query that begins with `$`, which a filter would select for every child.
-    private var absoluteResults: [Int: [JSONNode]] = [:]
+    private var absoluteResults: [Int: Selection] = [:]
     /// The patterns that were taken from the document; nil for an invalid one.
     private var regexes: [IRegexp.Source: IRegexp?] = [:]
 
-    /// Returns nil if the document is not valid JSON. See `JSONFilter.test` for `isFields`.
+    /// Returns nil if the document is not valid JSON.
     init?(
-        _ document: UnsafeRawBufferPointer, entering scope: EmbeddedDocuments.Scope,
-        isFields: Bool = false
+        _ document: UnsafeRawBufferPointer, _ kind: DocumentKind,
+        entering scope: EmbeddedDocuments.Scope
     ) {
         guard let root = unsafe JSONNode(document) else { return nil }
-        (self.root, self.isFields) = (root, isFields)
-        embedded = EmbeddedDocuments(in: root, scope: scope, isFields: isFields)
+        (self.root, isFields) = (root, kind.isFields)
+        embedded = EmbeddedDocuments(in: root, kind, scope: scope)
     }
 
     /// Returns whether a condition holds, or nil if it cannot be tested.
@@ -51,14 +61,14 @@ final class JSONEvaluator {
     /// Forgets the results of earlier queries, before one that was parsed from another text.
     func reset() { (absoluteResults, heldNodes) = ([:], 0) }
 
-    /// Calls `body` with each selected node and returns whether there is one. Returns nil, without
-    /// any call, if the query cannot be evaluated.
+    /// Calls `body` with each selected node, and returns whether these are all. Returns nil,
+    /// without any call, at a limit.
     func forEachNode(of query: JSONQuery, _ body: (JSONNode) -> Void) -> Bool? {
-        guard let nodes = try? select(query, at: root),
-            (try? charge(nodes.reduce(0) { $0 + $1.size })) != nil
+        guard let selection = try? select(query, at: root),
+            (try? charge(selection.nodes.reduce(0) { $0 + $1.size })) != nil
         else { return nil }
-        withExtendedLifetime(self) { nodes.forEach(body) }
-        return !nodes.isEmpty
+        withExtendedLifetime(self) { selection.nodes.forEach(body) }
+        return !selection.isPartial
     }
 
     private func charge(_ bytes: Int = 0) throws(Untestable) {
@@ -73,60 +83,87 @@ final class JSONEvaluator {
         try charge(count * Self.workPerStep)
     }
 
-    private func select(_ query: JSONQuery, at current: JSONNode) throws(Untestable) -> [JSONNode] {
+    private func select(_ query: JSONQuery, at current: JSONNode) throws(Untestable) -> Selection {
         if !query.isRelative, let known = absoluteResults[query.position] { return known }
-        var nodes = [query.isRelative ? current : root]
+        var selection = Selection(nodes: [query.isRelative ? current : root])
         try hold(1)
-        for segment in query.segments where !nodes.isEmpty {
-            var selected: [JSONNode] = []
-            for node in nodes { try apply(segment, to: node, into: &selected) }
+        for segment in query.segments where !selection.nodes.isEmpty {
+            let nodes = exchange(&selection.nodes, with: [])
+            for node in nodes { try apply(segment, to: node, into: &selection) }
             heldNodes -= nodes.count
-            nodes = selected
         }
         if isFields {
-            try charge(nodes.reduce(0) { $0 + $1.size })
-            nodes = nodes.map(embedded.deserialized)
-            guard embedded.isComplete else { throw Untestable() }
+            try charge(selection.nodes.reduce(0) { $0 + $1.size })
+            selection.nodes = selection.nodes.map(embedded.deserialized)
         }
         if query.isRelative {
-            heldNodes -= nodes.count
+            heldNodes -= selection.nodes.count
         } else {
-            absoluteResults[query.position] = nodes
+            absoluteResults[query.position] = selection
         }
-        return nodes
+        return selection
     }
 
     private func apply(
-        _ segment: JSONQuery.Segment, to node: JSONNode, into selected: inout [JSONNode]
-    ) throws(Untestable) {
-        var node = node
-        if node.isString, !segment.isDescendant {
-            try charge(node.size)
-            node = embedded.deserialized(node)
-            if node.isString { node = embedded.document(in: node) ?? node }
-            guard embedded.isComplete else { throw Untestable() }
-        }
-        guard node.isContainer else { return }
+        _ segment: JSONQuery.Segment, to node: JSONNode, into result: inout Selection
+    )
+        throws(Untestable)
+    {
         // Recursion would need the document's depth of stack for each filter within another.
         var (next, pending) = (Optional(node), [JSONNode]())
-        while let container = next {
-            for selector in segment.selectors {
-                let found = try select(selector, in: container)
-                try hold(found.count)
-                selected += found
+        var start: JSONNode?
+        while let node = next {
+            if let container = try enter(node, below: start, segment, &result) {
+                start = start ?? container
+                for selector in segment.selectors {
+                    let found = try select(selector, in: container, &result.isPartial)
+                    try hold(found.count)
+                    result.nodes += found
+                }
+                guard segment.isDescendant else { return }
+                let inner = try withChildren(of: container) {
+                    $0.filter { $0.isContainer || $0.isString }
+                }
+                try hold(inner.count)
+                pending += inner.reversed()
             }
-            guard segment.isDescendant else { return }
-            let inner = try withChildren(of: container) { $0.filter(\.isContainer) }
-            try hold(inner.count)
-            pending += inner.reversed()
             next = pending.popLast()
             if next != nil { heldNodes -= 1 }
         }
     }
 
-    private func select(_ selector: JSONQuery.Selector, in container: JSONNode) throws(Untestable)
-        -> [JSONNode]
-    {
+    /// Returns the object or array that a node is or stands for, or nil if there is none to visit.
+    ///
+    /// - Parameter start: The container from which a descendant segment has come to the node.
+    private func enter(
+        _ node: JSONNode, below start: JSONNode?, _ segment: JSONQuery.Segment,
+        _ result: inout Selection
+    ) throws(Untestable) -> JSONNode? {
+        var node = node
+        while node.isString {
+            try charge(node.size)
+            switch embedded.content(of: node, isPassing: segment.isDescendant) {
+            case .text: return nil
+            case .document(let document): node = document
+            case .reference(let target?):
+                guard let start else { return target }
+                // The segment visits each value once, at its own place, unless that lies outside.
+                let isVisited =
+                    unsafe target.stringDepth > start.stringDepth
+                    || target.range(in: start.bytes) != nil
+                if !isVisited { result.isPartial = true }
+                return nil
+            case .reference(nil), .unread:
+                result.isPartial = true
+                return nil
+            }
+        }
+        return node.isContainer ? node : nil
+    }
+
+    private func select(
+        _ selector: JSONQuery.Selector, in container: JSONNode, _ isPartial: inout Bool
+    ) throws(Untestable) -> [JSONNode] {
         switch selector {
         case .name(let name):
             try charge(container.size)
@@ -148,8 +185,10 @@ final class JSONEvaluator {
         case .filter(let expression):
             return try withChildren(of: container) { children throws(Untestable) in
                 var passing: [JSONNode] = []
-                for child in children where try holds(expression, at: child) {
-                    passing.append(child)
+                for child in children {
+                    let passes = try holds(expression, at: child)
+                    if passes == true { passing.append(child) }
+                    if passes == nil { isPartial = true }
                 }
                 return passing
             }
@@ -168,15 +207,16 @@ final class JSONEvaluator {
         return try body(children)
     }
 
-    private func holds(_ expression: JSONExpression, at node: JSONNode) throws(Untestable) -> Bool {
+    private func holds(_ expression: JSONExpression, at node: JSONNode) throws(Untestable) -> Bool?
+    {
         try charge()
         switch expression {
-        case .not(let inner): return try !holds(inner, at: node)
-        case .and(let left, let right):
-            return try holds(left, at: node) ? holds(right, at: node) : false
-        case .or(let left, let right):
-            return try holds(left, at: node) ? true : holds(right, at: node)
-        case .exists(let query): return try !select(query, at: node).isEmpty
+        case .not(let inner): return try holds(inner, at: node).map(!)
+        case .and(let left, let right): return try either(left, right, is: false, at: node)
+        case .or(let left, let right): return try either(left, right, is: true, at: node)
+        case .exists(let query):
+            let selection = try select(query, at: node)
+            return selection.nodes.isEmpty && selection.isPartial ? nil : !selection.nodes.isEmpty
         case .comparison(let left, let comparison, let right):
             return try anyValue(of: left, at: node) { first throws(Untestable) in
                 try anyValue(of: right, at: node) { second throws(Untestable) in
@@ -185,17 +225,30 @@ final class JSONEvaluator {
             }
         case .regex(let subject, let regex): return try matches(subject, regex, at: node)
         case .computedRegex(let subject, let pattern, let isWhole):
-            guard case .text(let text) = try scalar(of: value(of: pattern, at: node)),
+            let pattern = try value(of: pattern, at: node)
+            guard isKnown(pattern) else { return nil }
+            guard case .text(let text) = try scalar(of: pattern),
                 let regex = try compile(IRegexp.Source(pattern: text, isWhole: isWhole))
             else { return false }
             return try matches(subject, regex, at: node)
         }
     }
 
+    /// Returns `decisive` if either side is, and else its opposite if both sides are known.
+    private func either(
+        _ left: JSONExpression, _ right: JSONExpression, is decisive: Bool, at node: JSONNode
+    ) throws(Untestable) -> Bool? {
+        let first = try holds(left, at: node)
+        if first == decisive { return decisive }
+        let second = try holds(right, at: node)
+        return first == nil && second != decisive ? nil : second
+    }
+
     private func matches(_ subject: JSONExpression.Operand, _ regex: IRegexp, at node: JSONNode)
-        throws(Untestable) -> Bool
+        throws(Untestable) -> Bool?
     {
         try anyValue(of: subject, at: node) { value throws(Untestable) in
+            guard isKnown(value) else { return nil }
             guard case .text(let text) = try scalar(of: value) else { return false }
             try charge(text.count * (4 + regex.positionCount / 8))
             return unsafe text.withUnsafeBytes(regex.matches)
@@ -217,13 +270,19 @@ final class JSONEvaluator {
 
     private func anyValue(
         of operand: JSONExpression.Operand, at current: JSONNode,
-        satisfies test: (Value) throws(Untestable) -> Bool
-    ) throws(Untestable) -> Bool {
+        satisfies test: (Value) throws(Untestable) -> Bool?
+    ) throws(Untestable) -> Bool? {
         guard case .query(let query) = operand, !query.isSingular else {
             return try test(value(of: operand, at: current))
         }
-        for node in try select(query, at: current) where try test(.node(node)) { return true }
-        return false
+        let selection = try select(query, at: current)
+        var isKnown = !selection.isPartial
+        for node in selection.nodes {
+            let passes = try test(.node(node))
+            if passes == true { return true }
+            if passes == nil { isKnown = false }
+        }
+        return isKnown ? false : nil
     }
 
     private func value(of operand: JSONExpression.Operand, at current: JSONNode) throws(Untestable)
@@ -232,11 +291,20 @@ final class JSONEvaluator {
         switch operand {
         case .literal(let scalar): return .scalar(scalar)
         case .query(let query), .value(let query):
-            let nodes = try select(query, at: current)
-            return nodes.count == 1 ? .node(nodes[0]) : .nothing
-        case .count(let query): return Value(try select(query, at: current).count)
+            let selection = try select(query, at: current)
+            guard !selection.isPartial else { return .unknown }
+            return selection.nodes.count == 1 ? .node(selection.nodes[0]) : .nothing
+        case .count(let query):
+            let selection = try select(query, at: current)
+            return selection.isPartial ? .unknown : Value(selection.nodes.count)
         case .length(let argument):
-            let value = try value(of: argument, at: current)
+            var value = try value(of: argument, at: current)
+            if case .node(let node) = value, embedded.isReference(node),
+                case .reference(let target) = embedded.content(of: node)
+            {
+                value = target.map(Value.node) ?? .unknown
+            }
+            guard isKnown(value) else { return .unknown }
             if case .node(let node) = value, node.isContainer {
                 return try withChildren(of: node) { Value($0.count) }
             }
@@ -245,15 +313,24 @@ final class JSONEvaluator {
         }
     }
 
+    /// Returns false for a value that was not reached, and for bytes whose meaning is unknown.
+    private func isKnown(_ value: Value) -> Bool {
+        switch value {
+        case .unknown: false
+        case .node(let node): !embedded.isUnreadBinary(node)
+        case .nothing, .scalar: true
+        }
+    }
+
     private func scalar(of value: Value) throws(Untestable) -> JSONScalar? {
         switch value {
         case .scalar(let scalar):
             if case .text(let text) = scalar { try charge(text.count) }
             return scalar
-        case .node(let node) where !node.isContainer:
+        case .node(let node) where !node.isContainer && !embedded.isReference(node):
             try charge(4 * node.size)
             return node.scalar
-        case .node, .nothing: return nil
+        case .node, .nothing, .unknown: return nil
         }
     }
 
@@ -268,36 +345,44 @@ final class JSONEvaluator {
 
     /// Compares two values. Only two numbers or two strings are ordered (section 2.3.5.2.2).
     private func compare(_ left: Value, _ comparison: JSONPath.Comparison, _ right: Value)
-        throws(Untestable) -> Bool
+        throws(Untestable) -> Bool?
     {
         try charge()
         let (first, second) = (try scalar(of: left), try scalar(of: right))
+        // Unknown bytes can only be found equal to the same bytes.
+        guard isKnown(left) && isKnown(right) || first != nil && first == second else { return nil }
         if let one = number(left, first), let other = number(right, second) {
             return comparison.holds(one, other)
         }
         if case .text(let one) = first, case .text(let other) = second, one != other {
             return comparison.holds(one.lexicographicallyPrecedes(other) ? -1 : 1, 0)
         }
-        let isEqual =
+        let isEqual: Bool? =
             switch (left, right) {
             case (.nothing, .nothing): true
-            case (.node(let one), .node(let other)) where one.isContainer && other.isContainer:
+            case (.node(let one), .node(let other)) where first == nil && second == nil:
                 try haveEqualChildren(one, other)
             default: first != nil && first == second
             }
-        return isEqual ? comparison.holds(0, 0) : comparison == .notEqual
+        return isEqual.map { $0 ? comparison.holds(0, 0) : comparison == .notEqual }
     }
 
-    private func haveEqualChildren(_ left: JSONNode, _ right: JSONNode) throws(Untestable) -> Bool {
+    private func haveEqualChildren(_ left: JSONNode, _ right: JSONNode) throws(Untestable) -> Bool?
+    {
+        // Following references could go round a cycle.
+        guard left.isContainer, right.isContainer else { return nil }
         guard left.isArray == right.isArray else { return false }
         let (first, second) = (try entries(of: left), try entries(of: right))
         defer { heldNodes -= first.count + second.count }
         guard first.count == second.count else { return false }
+        var isKnown = true
         for (one, other) in zip(first, second) {
-            guard one.key == other.key, try compare(.node(one.value), .equal, .node(other.value))
-            else { return false }
+            guard one.key == other.key else { return false }
+            let isEqual = try compare(.node(one.value), .equal, .node(other.value))
+            if isEqual == false { return false }
+            if isEqual == nil { isKnown = false }
         }
-        return true
+        return isKnown ? true : nil
     }
 
     /// Returns and holds an array's elements in order, or an object's members sorted by name.

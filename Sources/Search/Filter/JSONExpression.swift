@@ -14,15 +14,15 @@ indirect enum JSONExpression: Sendable {
     /// A call of `match` or `search` whose pattern depends on the document.
     case computedRegex(Operand, pattern: Operand, isWhole: Bool)
 
-    /// Whether a path outside the filter selectors is `$` itself.
-    var testsRoot: Bool {
+    /// The paths outside the filter selectors.
+    var queries: [JSONQuery] {
         switch self {
-        case .not(let inner): inner.testsRoot
-        case .and(let left, let right), .or(let left, let right): left.testsRoot || right.testsRoot
-        case .exists(let query): query.isRoot
+        case .not(let inner): inner.queries
+        case .and(let left, let right), .or(let left, let right): left.queries + right.queries
+        case .exists(let query): [query]
         case .comparison(let left, _, let right), .computedRegex(let left, let right, _):
-            left.testsRoot || right.testsRoot
-        case .regex(let subject, _): subject.testsRoot
+            left.queries + right.queries
+        case .regex(let subject, _): subject.queries
         }
     }
 
@@ -38,11 +38,11 @@ indirect enum JSONExpression: Sendable {
             if case .query(let query) = self { query.isSingular } else { true }
         }
 
-        fileprivate var testsRoot: Bool {
+        fileprivate var queries: [JSONQuery] {
             switch self {
-            case .literal: false
-            case .length(let inner): inner.testsRoot
-            case .query(let query), .count(let query), .value(let query): query.isRoot
+            case .literal: []
+            case .length(let inner): inner.queries
+            case .query(let query), .count(let query), .value(let query): [query]
             }
         }
     }

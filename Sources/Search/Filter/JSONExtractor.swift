@@ -2,7 +2,18 @@ import GrepvineDocuments
 
 /// Reads the values that a JSON path selects, in the form of `GrepGrouping.jsonPath`.
 package struct JSONExtractor: Sendable {
+    /// What a path has found in a document.
+    package enum Outcome {
+        case found
+        /// The path selects nothing, or the text is not JSON.
+        case missing
+        /// A limit was reached, or a string that could not be read may hold further values.
+        case untested
+    }
+
     private let query: JSONQuery
+    private let prefixes: PathPrefixes?
+    private let hasDescendantSegment: Bool
     private let scope: EmbeddedDocuments.Scope
     private var matcher = JSONPathMatcher(mayHoldDocument: EmbeddedDocuments.mayExist)
     package private(set) var hasFastPath = false
@@ -26,56 +37,78 @@ package struct JSONExtractor: Sendable {
 
     private init(_ query: JSONQuery, isRaw: Bool) {
         (self.query, scope) = (query, isRaw ? .json : .encoded)
+        (prefixes, hasDescendantSegment) = (
+            PathPrefixes(query.prefixes), query.hasDescendantSegment
+        )
         // Two descendant segments can select a node repeatedly, but the matcher reports it once.
         if query.segments.count(where: \.isDescendant) <= 1, let path = query.onePassPath() {
             hasFastPath = matcher.add(path, number: 0)
         }
     }
 
-    /// Calls `body` for each value, in no particular order, and returns whether there is one.
-    /// Returns nil, without any call, if the JSON is invalid or a limit is reached.
+    /// Calls `body` for each value, in no particular order.
     package mutating func forEachValue(
-        in document: UnsafeRawBufferPointer, isFields: Bool = false,
+        in document: UnsafeRawBufferPointer, _ kind: DocumentKind,
         _ body: (UnsafeRawBufferPointer) -> Void
-    ) -> Bool? {
-        guard hasFastPath, !isFields else { return unsafe evaluate(document, isFields, body) }
+    ) -> Outcome {
+        guard hasFastPath, kind.hasOnlyText else { return unsafe evaluate(document, kind, body) }
+        let isEncoded = unsafe hasDescendantSegment && kind.hasEncodedStrings(in: document)
         var last: JSONNode?
         var count = 0
-        let outcome = unsafe matcher.walk(document) { _, value in
+        let outcome = unsafe matcher.walk(document, mayBeEncoded: isEncoded) { _, value in
             (last, count) = (value, count + 1)
             return false
         }
         guard outcome == .complete else {
-            return outcome == .invalid ? nil : unsafe evaluate(document, isFields, body)
+            return outcome == .invalid ? .missing : unsafe evaluate(document, kind, body)
         }
         if count <= 1 {
             unsafe last?.withText(buffer: &buffer, body)
         } else {
-            _ = unsafe matcher.walk(document) { _, value in
+            _ = unsafe matcher.walk(document, mayBeEncoded: isEncoded) { _, value in
                 unsafe value.withText(buffer: &buffer, body)
                 return false
             }
         }
-        return count > 0
+        return count > 0 ? .found : .missing
     }
 
     /// Calls `body` for each value in the document of a stored string, which may be encoded.
+    ///
+    /// - Parameter isPlain: Whether the string is known to have no encoding.
     package mutating func forEachValue(
-        inString value: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
-    ) -> Bool {
-        if let isFound = unsafe forEachValue(in: value, body) { return isFound }
-        guard scope == .encoded, unsafe ValueForms(of: value) == .encoded else { return false }
-        return unsafe DecodedValue(value).content?.withUnsafeBytes {
-            unsafe forEachValue(in: $0, body)
-        } ?? false
+        inString value: UnsafeRawBufferPointer, isPlain: Bool = false,
+        _ body: (UnsafeRawBufferPointer) -> Void
+    ) -> Outcome {
+        let outcome = unsafe forEachValue(in: value, isPlain ? .plain : .json, body)
+        guard outcome == .missing, !isPlain, scope == .encoded, unsafe JSONNode(value) == nil,
+            unsafe ValueForms(of: value) == .encoded,
+            let text = unsafe DecodedValue(value).documentText
+        else { return outcome }
+        return unsafe text.json.withUnsafeBytes { unsafe forEachValue(in: $0, text.kind, body) }
+    }
+
+    /// Calls `body` for each value in the document of a serialized value that has been read.
+    package mutating func forEachValue(
+        in value: SerializedValue, _ body: (UnsafeRawBufferPointer) -> Void
+    ) -> Outcome {
+        guard let json = unsafe value.json(reachedBy: prefixes) else { return .untested }
+        return unsafe forEachValue(in: json, value.kind, body)
     }
 
     @inline(never)
     private mutating func evaluate(
-        _ document: UnsafeRawBufferPointer, _ isFields: Bool,
+        _ document: UnsafeRawBufferPointer, _ kind: DocumentKind,
         _ body: (UnsafeRawBufferPointer) -> Void
-    ) -> Bool? {
-        let evaluator = unsafe JSONEvaluator(document, entering: scope, isFields: isFields)
-        return evaluator?.forEachNode(of: query) { unsafe $0.withText(buffer: &buffer, body) }
+    ) -> Outcome {
+        guard let evaluator = unsafe JSONEvaluator(document, kind, entering: scope) else {
+            return .missing
+        }
+        var outcome = Outcome.missing
+        let isComplete = evaluator.forEachNode(of: query) {
+            unsafe $0.withText(buffer: &buffer, body)
+            outcome = .found
+        }
+        return isComplete == true ? outcome : .untested
     }
 }

@@ -10,6 +10,11 @@ package struct JSONFilter: Sendable {
     private(set) var hasFastPath = false
     /// Whether a path may step into a string other than the root.
     private var hasNestedSteps = false
+    private var hasDescendantSegment = false
+    /// Whether a path is `$` itself.
+    private var testsRoot = true
+    /// The parts of a document that the paths can reach; nil for all of it.
+    private(set) var prefixes: PathPrefixes?
     /// For each path, its regular expression if it is the argument of `match` or `search`.
     private var searches: [IRegexp?] = []
     /// The set of the paths that have a search.
@@ -43,6 +48,10 @@ package struct JSONFilter: Sendable {
         let root = try parser.parseCondition()
         expression = root
         requiredStrings = root.requiredStrings
+        let queries = root.queries
+        testsRoot = queries.contains(where: \.isRoot)
+        hasDescendantSegment = queries.contains(where: \.hasDescendantSegment)
+        prefixes = PathPrefixes(queries.flatMap(\.prefixes))
         if isRaw { scope = .json }
         if let first = link(root, Self.accept, Self.reject) {
             (firstBranch, hasFastPath) = (first, true)
@@ -74,7 +83,7 @@ package struct JSONFilter: Sendable {
         branches.append((ifTrue, ifFalse))
         searches.append(search)
         if search != nil { searched |= 1 << number }
-        if path.steps.count > 1 { hasNestedSteps = true }
+        if path.steps.count > 1 || hasDescendantSegment { hasNestedSteps = true }
         while !matcher.add(path, number: number) {
             others.append(matcher)
             matcher = JSONPathMatcher(mayHoldDocument: EmbeddedDocuments.mayExist)
@@ -107,32 +116,47 @@ package struct JSONFilter: Sendable {
         unsafe document.withUnsafeBytes { unsafe test($0) == true }
     }
 
-    /// Returns whether the expression holds, or nil if the document is not valid JSON or exceeds a
-    /// limit. A text that lacks a required string and resembles JSON gives false without a check.
-    ///
-    /// - Parameter isFields: Whether the document is a hash or a stream entry. A member that spells
-    ///   a number then compares as one with numbers and with other such members.
+    /// Returns whether the expression holds, or nil if the document is not valid JSON, exceeds a
+    /// limit, or has a string that could not be read and would decide. A text that lacks a required
+    /// string and resembles JSON gives false without a check.
     @inline(__always)
-    package func test(_ document: UnsafeRawBufferPointer, isFields: Bool = false) -> Bool? {
-        if isFields { return unsafe evaluateInFull(document, isFields: true) }
-        if unsafe mayMatch(document) { return unsafe evaluate(document) }
-        return unsafe Self.resemblesJSON(document) ? false : evaluate(document)
+    package func test(_ document: UnsafeRawBufferPointer, _ kind: DocumentKind = .json) -> Bool? {
+        guard kind.hasOnlyText else { return unsafe evaluateInFull(document, kind) }
+        if case .serialized = kind { return unsafe evaluate(document, kind) }
+        if unsafe mayMatch(document) { return unsafe evaluate(document, kind) }
+        return unsafe Self.resemblesJSON(document) ? false : evaluate(document, kind)
+    }
+
+    /// Returns false for a text that could not be tested, if the index or the prefilter could have
+    /// ruled it out, so that the count of untested values does not depend on them. Otherwise nil.
+    @inline(never)
+    func verdict(onUntested text: UnsafeRawBufferPointer, _ kind: DocumentKind) -> Bool? {
+        guard !requiredStrings.isEmpty, unsafe Self.resemblesJSON(text) else { return nil }
+        var lines = unsafe Array(text)
+        guard unsafe EmbeddedDocuments.appendAll(in: text, kind, to: &lines) else { return nil }
+        let hasAll = unsafe lines.withUnsafeBytes { lines in
+            requiredStrings.allSatisfy { $0.contains { unsafe lines.contains($0) } }
+        }
+        return hasAll ? nil : false
     }
 
     /// Returns false for a scalar if the condition asks only about members. By the RFC alone,
     /// `$.status != "active"` would select every counter and every cached page.
     @inline(__always)
-    func applies(to document: UnsafeRawBufferPointer) -> Bool {
+    func applies(to document: UnsafeRawBufferPointer, _ kind: DocumentKind) -> Bool {
         unsafe document.first == UInt8(ascii: "{") || document.first == UInt8(ascii: "[")
-            || applies(toPossibleScalar: document)
+            || applies(toPossibleScalar: document, kind)
     }
 
     @inline(never)
-    private func applies(toPossibleScalar text: UnsafeRawBufferPointer) -> Bool {
-        guard expression?.testsRoot == false else { return true }
-        guard let root = unsafe JSONNode(text) else { return false }
-        guard root.isString else { return root.isContainer }
-        return EmbeddedDocuments(in: root, scope: scope).document(in: root) != nil
+    private func applies(toPossibleScalar text: UnsafeRawBufferPointer, _ kind: DocumentKind)
+        -> Bool
+    {
+        guard let root = unsafe JSONNode(text) else { return testsRoot }
+        guard root.isString, !testsRoot else { return testsRoot || root.isContainer }
+        let embedded = EmbeddedDocuments(in: root, kind, scope: scope)
+        if case .document = embedded.content(of: root) { return true }
+        return false
     }
 
     /// Returns false if a document lacks a required string in every spelling.
@@ -167,15 +191,16 @@ package struct JSONFilter: Sendable {
 
     /// Parses a document and returns whether the expression holds, or nil as `test` does.
     @inline(__always)
-    func evaluate(_ document: UnsafeRawBufferPointer) -> Bool? {
-        guard hasFastPath else { return isEmpty ? true : unsafe evaluateInFull(document) }
+    func evaluate(_ document: UnsafeRawBufferPointer, _ kind: DocumentKind = .json) -> Bool? {
+        guard hasFastPath else { return isEmpty ? true : unsafe evaluateInFull(document, kind) }
+        let isEncoded = unsafe hasDescendantSegment && kind.hasEncodedStrings(in: document)
         var holding = 0
-        var outcome = unsafe addPaths(of: matcher, in: document, to: &holding)
+        var outcome = unsafe addPaths(of: matcher, in: document, isEncoded, to: &holding)
         for other in others where outcome == .complete {
-            outcome = unsafe addPaths(of: other, in: document, to: &holding)
+            outcome = unsafe addPaths(of: other, in: document, isEncoded, to: &holding)
         }
         guard outcome == .complete else {
-            return outcome == .invalid ? nil : unsafe evaluateInFull(document)
+            return outcome == .invalid ? nil : unsafe evaluateInFull(document, kind)
         }
         var next = firstBranch
         while next >= 0 {
@@ -186,17 +211,19 @@ package struct JSONFilter: Sendable {
 
     /// Tests a document without the prefilter and the fast path.
     @inline(never)
-    package func evaluateInFull(_ document: UnsafeRawBufferPointer, isFields: Bool = false) -> Bool?
+    package func evaluateInFull(_ document: UnsafeRawBufferPointer, _ kind: DocumentKind = .json)
+        -> Bool?
     {
         guard let expression else { return true }
-        return unsafe JSONEvaluator(document, entering: scope, isFields: isFields)?.test(expression)
+        return unsafe JSONEvaluator(document, kind, entering: scope)?.test(expression)
     }
 
     /// Adds the paths that hold to a set.
     private func addPaths(
-        of matcher: JSONPathMatcher, in text: UnsafeRawBufferPointer, to holding: inout Int
+        of matcher: JSONPathMatcher, in text: UnsafeRawBufferPointer, _ isEncoded: Bool,
+        to holding: inout Int
     ) -> JSONPathMatcher.Outcome {
-        unsafe matcher.walk(text) { path, value in
+        unsafe matcher.walk(text, mayBeEncoded: isEncoded) { path, value in
             let bit: Int = 1 &<< path
             if searched & bit != 0, !search(value, path: path) { return false }
             holding |= bit

@@ -19,10 +19,10 @@ package struct JSONProjection: Sendable {
         }
     }
 
-    /// Returns the object on one line, or nil if the text is no object or array or a path reaches a
-    /// limit. See `JSONFilter.test` for `isFields`.
-    package func object(of document: UnsafeRawBufferPointer, isFields: Bool = false) -> [UInt8]? {
-        guard let evaluator = unsafe JSONEvaluator(document, entering: scope, isFields: isFields),
+    /// Returns the object on one line. Returns nil if the text is no object or array, if a path
+    /// reaches a limit, or if a field is missing and may be in a string that could not be read.
+    package func object(of document: UnsafeRawBufferPointer, _ kind: DocumentKind) -> [UInt8]? {
+        guard let evaluator = unsafe JSONEvaluator(document, kind, entering: scope),
             evaluator.root.isContainer
         else { return nil }
         var object = [UInt8(ascii: "{")]
@@ -30,7 +30,7 @@ package struct JSONProjection: Sendable {
             var (values, count) = ([UInt8](), 0)
             for path in paths where count == 0 {
                 evaluator.reset()
-                let isFound = evaluator.forEachNode(of: path) { node in
+                let isComplete = evaluator.forEachNode(of: path) { node in
                     // A path can select a large value many times.
                     guard object.count + values.count < HitList.maxHitBytes else { return }
                     if count > 0 { values.append(UInt8(ascii: ",")) }
@@ -41,7 +41,7 @@ package struct JSONProjection: Sendable {
                     }
                     count += 1
                 }
-                guard isFound != nil else { return nil }
+                guard isComplete == true || count > 0 else { return nil }
             }
             guard count > 0 else { continue }
             if object.count > 1 { object.append(UInt8(ascii: ",")) }
@@ -73,11 +73,11 @@ package struct JSONProjection: Sendable {
     package func apply(toLastOf hits: inout HitList, _ value: UnsafeRawBufferPointer) {
         var totals = hits.entries[hits.count - 1].totals
         guard totals.matchingLines > 0 else { return }
-        var object = unsafe object(of: value)
-        if object == nil, scope == .encoded, unsafe ValueForms(of: value) == .encoded {
-            object = unsafe DecodedValue(value).content?.withUnsafeBytes {
-                unsafe self.object(of: $0)
-            }
+        var object = unsafe object(of: value, .json)
+        if object == nil, scope == .encoded, unsafe ValueForms(of: value) == .encoded,
+            let text = unsafe DecodedValue(value).documentText
+        {
+            object = unsafe text.json.withUnsafeBytes { unsafe self.object(of: $0, text.kind) }
         }
         (totals.matchingLines, totals.matches, totals.binaryOffset) = (
             object == nil ? 0 : 1, 0, nil

@@ -69,13 +69,38 @@ package struct JSONQuery: JSONLocator {
     package func ranges(in document: UnsafeRawBufferPointer, sharingWorkAmong count: Int = 1)
         -> [Range<Int>]?
     {
-        guard let evaluator = unsafe JSONEvaluator(document, entering: .none) else { return nil }
+        guard let evaluator = unsafe JSONEvaluator(document, .json, entering: .none) else {
+            return nil
+        }
         evaluator.shares = count
         var ranges: [Range<Int>] = []
-        let isFound = evaluator.forEachNode(of: self) { node in
+        let isComplete = evaluator.forEachNode(of: self) { node in
             if let range = unsafe node.range(in: document) { ranges.append(range) }
         }
-        return isFound == nil ? nil : ranges
+        return isComplete == true ? ranges : nil
+    }
+
+    var hasDescendantSegment: Bool { segments.contains(where: \.isDescendant) }
+
+    /// The steps that lead to all that the query reads: its own, and those of each `$` in its
+    /// filters. The steps end at a segment that needs the whole of its nodes.
+    var prefixes: [[JSONPath.Step]] {
+        var (steps, inner) = ([JSONPath.Step](), [[JSONPath.Step]]())
+        var hasEnded = false
+        for segment in segments {
+            for case .filter(let expression) in segment.selectors {
+                inner += expression.queries.flatMap(\.prefixes)
+                hasEnded = true
+            }
+            if segment.isDescendant { hasEnded = true }
+            guard !hasEnded else { continue }
+            switch segment.onlySelector {
+            case .name(let name): steps.append(.name(name))
+            case .index(let index) where index >= 0: steps.append(.index(index))
+            default: steps.append(.child)
+            }
+        }
+        return isRelative ? inner : [steps] + inner
     }
 
     /// Returns the query as a predicate for `JSONPathMatcher`, or nil if that lacks a selector.

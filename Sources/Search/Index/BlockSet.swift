@@ -39,6 +39,13 @@ package struct BlockSet: Hashable, Sendable {
 
     package mutating func insert(_ block: Int) { words[block >> 6] |= 1 << UInt64(block & 63) }
 
+    /// Adds the blocks whose bits are set in a section of an index.
+    mutating func insert(bitsOf section: IndexSection) {
+        for byte in 0..<min(section.count, 8 * words.count) {
+            words[byte / 8] |= UInt64(section[byte]) << (byte % 8 * 8)
+        }
+    }
+
     mutating func insert(_ range: Range<Int>) {
         var block = range.lowerBound
         while block < range.upperBound {
@@ -54,7 +61,7 @@ package struct BlockSet: Hashable, Sendable {
         }
     }
 
-    mutating func formUnion(_ other: BlockSet) {
+    package mutating func formUnion(_ other: BlockSet) {
         var words = words.mutableSpan
         for index in words.indices { words[index] |= other.words[index] }
     }

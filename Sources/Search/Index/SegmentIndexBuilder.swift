@@ -43,10 +43,11 @@
     ///   - decode: Returns the text of the encoded value of the record at an offset.
     ///   - decompress: Returns the original value of the compressed record at an offset.
     ///   - isOpaque: Returns a record's bit of `SegmentIndexParts.opaque`, after all decoding.
+    ///   - isUnrecognized: The same for `SegmentIndexParts.unrecognized`.
     package consuming func finish(
         maxBytes: (_ textBytes: Int) -> Int, originalBytes: Int? = nil, decode: (Int) -> Decoded,
         decompress: (Int) -> [UInt8] = { _ in [] }, shouldStop: () -> Bool = { false },
-        isOpaque: (Int) -> Bool = { _ in false }
+        isOpaque: (Int) -> Bool = { _ in false }, isUnrecognized: (Int) -> Bool = { _ in false }
     ) -> SegmentIndexParts? {
         var parts = SegmentIndexParts()
         let storedBytes = unsafe segment.count
@@ -87,16 +88,23 @@
         for block in reader.unreadable.sorted() {
             parts.unreadable.append(littleEndian: UInt32(block))
         }
-        for (number, record) in records.enumerated() where isOpaque(Int(record)) {
-            while parts.opaque.count <= number / 8 { parts.opaque.append(0) }
-            parts.opaque[number / 8] |= 1 << (number % 8)
-        }
+        parts.opaque = Self.bits(of: records, where: isOpaque)
+        parts.unrecognized = Self.bits(of: records, where: isUnrecognized)
         for field in [
             storedBytes, parts.documents.count / TrigramIndexView.documentBytes,
             parts.slices.count / TrigramIndexView.sliceBytes,
             textBytes / 8, termBits, writer.layout.hashCount, writer.layout.sharedBytes,
         ] { parts.header.append(littleEndian: UInt32(clamping: field)) }
         return parts
+    }
+
+    private static func bits(of records: [UInt32], where isSet: (Int) -> Bool) -> [UInt8] {
+        var bits: [UInt8] = []
+        for (number, record) in records.enumerated() where isSet(Int(record)) {
+            while bits.count <= number / 8 { bits.append(0) }
+            bits[number / 8] |= 1 << (number % 8)
+        }
+        return bits
     }
 
     /// Writes the tables of documents and slices, and returns all blocks in order; nil if stopped.

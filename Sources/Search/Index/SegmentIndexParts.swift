@@ -22,13 +22,18 @@ package struct SegmentIndexParts: Hashable, Sendable {
     /// One bit for each document that the strings of a JSON path must not rule out. Trailing bytes
     /// of zero are omitted.
     package var opaque: [UInt8] = []
+    /// One bit for each document with binary data of unknown format, in the same form.
+    package var unrecognized: [UInt8] = []
 
     package init() {}
 
     /// All sections, in storage order.
     package var all: [[UInt8]] {
-        [header, documents, slices, presentTerms, commonTerms, rows, unreadable, partial, opaque]
+        [
+            header, documents, slices, presentTerms, commonTerms, rows, unreadable, partial, opaque,
+            unrecognized,
+        ]
     }
 
-    package static let count = 9
+    package static let count = 10
 }

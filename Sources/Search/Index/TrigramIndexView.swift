@@ -22,7 +22,7 @@ package struct TrigramIndexView: Sendable {
     package let blockCount: Int
     let layout: SignatureLayout
     private let documentTable, sliceTable, presentTerms, commonTerms, rows: IndexSection
-    let unreadable, partial, opaque: IndexSection
+    let unreadable, partial, opaque, unrecognized: IndexSection
 
     /// Opens the sections of `SegmentIndexParts.all`. Returns nil if they are inconsistent.
     package init?(sections section: (Int) -> IndexSection) {
@@ -35,7 +35,7 @@ package struct TrigramIndexView: Sendable {
             blockCount: blockCount, termBits: field(4), hashCount: field(5), sharedBytes: field(6))
         (documentTable, sliceTable, presentTerms) = (section(1), section(2), section(3))
         (commonTerms, rows, unreadable, partial) = (section(4), section(5), section(6), section(7))
-        opaque = section(8)
+        (opaque, unrecognized) = (section(8), section(9))
         guard documentTable.count == documentCount * Self.documentBytes,
             sliceTable.count == field(2) * Self.sliceBytes,
             SignatureLayout.termBitRange.contains(layout.termBits),
@@ -43,6 +43,9 @@ package struct TrigramIndexView: Sendable {
             presentTerms.count == layout.termCount / 8, layout.sharedBytes < rows.count
         else { return nil }
     }
+
+    /// Whether every document could be decoded in full.
+    package var isAllReadable: Bool { unreadable.count == 0 }
 
     /// Returns the offset of the record at position `index` in key order, or nil if `index` is out
     /// of range or the entry is corrupt.

@@ -22,6 +22,9 @@ package struct TrigramPlan: Sendable {
         package var matching: BlockSet
         /// The documents that are known to be unreadable; nil if there are none.
         package var unreadable: BlockSet?
+        /// The documents of unknown format, if the query reports them and there are any, and the
+        /// documents that were candidates without them.
+        package var unrecognized: (all: BlockSet, possible: BlockSet)?
 
         /// Creates the result that rules out none of `blocks`.
         package init(_ blocks: BlockSet) { (self.blocks, matching) = (blocks, blocks) }
@@ -35,11 +38,14 @@ package struct TrigramPlan: Sendable {
     private var choices: [[[Gram]]] = []
     private var documentClauses: [DocumentClause] = []
     private let target: GrepQuery.Target
+    private let reportsUnrecognized: Bool
 
     private static let maxClauses = 6
 
     package init(_ query: GrepQuery) throws(PatternError) {
-        target = query.target
+        (target, reportsUnrecognized) = (
+            query.target, query.reportedEncodings.contains(.unrecognized)
+        )
         let clauses =
             query.requiresMatchingLine && target != .keys && !query.hasLongPattern
             ? RequiredStrings(try PatternParser.syntax(of: query)).usableClauses : []
@@ -94,7 +100,9 @@ package struct TrigramPlan: Sendable {
     /// not depend on the segment's size.
     package func rulesOut(_ index: TrigramIndexView) -> Bool {
         func lacks(_ grams: [Gram]) -> Bool { !grams.allSatisfy(index.mayContain) }
-        guard index.unreadable.count == 0 else { return false }
+        guard index.isAllReadable, !reportsUnrecognized || index.unrecognized.count == 0 else {
+            return false
+        }
         return lacks(required) || choices.contains { $0.allSatisfy(lacks) }
             || documentClauses.contains {
                 ($0.isPattern ? index.partial : index.opaque).count == 0
@@ -106,10 +114,17 @@ package struct TrigramPlan: Sendable {
     package func candidates(among ranges: [Range<Int>], in index: TrigramIndexView) -> Candidates {
         let slices = index.documentCount..<index.blockCount
         let all = BlockSet(blockCount: index.blockCount, ranges + [slices])
-        guard !isFullScan || target == .unreadableValues, !ranges.allSatisfy(\.isEmpty) else {
-            return Candidates(all)
+        var candidates = Candidates(all)
+        if !isFullScan || target.isListing, !ranges.allSatisfy(\.isEmpty) {
+            candidates = (try? narrow(all, slices: slices, in: index)) ?? candidates
         }
-        return (try? narrow(all, slices: slices, in: index)) ?? Candidates(all)
+        guard reportsUnrecognized, index.unrecognized.count > 0 else { return candidates }
+        var unrecognized = BlockSet(blockCount: index.blockCount)
+        unrecognized.insert(bitsOf: index.unrecognized)
+        unrecognized.formIntersection(all)
+        candidates.unrecognized = (unrecognized, candidates.blocks)
+        candidates.blocks.formUnion(unrecognized)
+        return candidates
     }
 
     private func narrow(_ all: BlockSet, slices: Range<Int>, in index: TrigramIndexView)
@@ -118,6 +133,7 @@ package struct TrigramPlan: Sendable {
         let filter = CandidateFilter(index)
         let unreadable = try filter.blocks(in: index.unreadable, among: all)
         if target == .unreadableValues { return Candidates(unreadable) }
+        if target == .unrecognizedValues { return Candidates(BlockSet(blockCount: all.blockCount)) }
         var found = all
         filter.keep(required, in: &found)
         for choice in choices where !found.isEmpty { filter.keep(anyOf: choice, in: &found) }
@@ -131,9 +147,7 @@ package struct TrigramPlan: Sendable {
             if clause.isPattern {
                 passing.formUnion(try filter.blocks(in: index.partial, among: found))
             } else {
-                for byte in 0..<min(index.opaque.count, 8 * passing.words.count) {
-                    passing.words[byte / 8] |= UInt64(index.opaque[byte]) << (byte % 8 * 8)
-                }
+                passing.insert(bitsOf: index.opaque)
             }
             try filter.addDocumentsOfSlices(in: &passing)
             passing.insert(slices)

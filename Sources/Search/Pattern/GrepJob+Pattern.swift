@@ -24,7 +24,7 @@ extension GrepQuery {
 
     /// Whether anything besides the pattern and the database limits the selected keys.
     fileprivate var hasConditions: Bool {
-        filter != GrepFilter() || target == .unreadableValues
+        filter != GrepFilter() || target.isListing
             || keyPrefix != DatabaseKeyPrefix.prefix(database ?? 0)
     }
 

@@ -92,6 +92,7 @@ struct PartAttempt {
         (search, stream) = batch.summary == nil ? (.paused, batch.stream) : (.ended, nil)
         counts.unreadable += batch.summary?.unreadableValues ?? 0
         counts.untested += batch.summary?.untestedValues ?? 0
+        counts.unrecognized += batch.summary?.unrecognizedValues ?? 0
         guard let summary = batch.summary, !summary.coversAllPartitions else { return }
         let reasons = summary.reasonNames.joined(separator: ", ")
         fail(

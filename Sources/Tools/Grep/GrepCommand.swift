@@ -15,7 +15,8 @@ extension Command {
                 + " look-around are not supported. The pattern is optional with --json-path, --and,"
                 + " --not, --fields, --total and --count-by.",
             "Values are also searched after removing zlib, gzip, zstd, LZ4, base64 and JSON"
-                + " escapes. MessagePack, pickle, PHP and Marshal values are read as JSON. Of a"
+                + " escapes. MessagePack, pickle, PHP, Marshal and Java values are read as JSON."
+                + " Of a"
                 + " binary line, the text around each match is printed, with hexadecimal escapes.",
             "With --delete or --expire, counts the matching documents at QUORUM, asks, and starts a"
                 + " job that changes them. Documents written after the count began are left alone."

@@ -24,14 +24,24 @@ struct GrepCommandOptions {
         _ values: ResolvedSettings, arguments: [RawArgument], console: Console
     ) throws(CommandError) {
         var arguments = arguments[...]
-        try values.refuse([.grep(.raw), .grep(.keyNames), .grep(.unreadable)], with: .searchZip)
+        try values.refuse(
+            [.grep(.raw), .grep(.keyNames), .grep(.unreadable), .grep(.unrecognized)],
+            with: .searchZip)
         try values.refuse([.grep(.sort)], with: .grep(.sortReverse))
         query = try GrepRequestBuilder(values).query
         var patterns = [""]
-        if query.target != .unreadableValues {
+        if !query.target.isListing {
             patterns = try Self.patterns(for: query, values, &arguments, console)
         } else if !arguments.isEmpty || values.isGiven(.regexp) || values.isGiven(.patternFile) {
-            throw CommandError("--unreadable takes no pattern")
+            let flag = query.target == .unreadableValues ? "unreadable" : "unrecognized"
+            throw CommandError("--\(flag) takes no pattern")
+        }
+        // There may be millions of them, so their keys are listed only on request.
+        if query.target == .unrecognizedValues, query.grouping == nil,
+            !([.grep(.files), .grep(.count), .quiet, .delete, .expire] + Self.hitFlags).contains(
+                where: values.isGiven)
+        {
+            query.grouping = .prefix
         }
         timeout = values.givenTimeout
         isQuiet = values[.quiet] && !values[.stats]
@@ -164,7 +174,7 @@ struct GrepCommandOptions {
             query.output = .keys
         } else if values[.countMatches] || style.onlyMatching, !query.options.inverted {
             query.output = .matchCounts
-        } else if query.target == .keys || query.target == .unreadableValues
+        } else if query.target == .keys || query.target.isListing
             || (query.pattern.isEmpty && query.filter.jsonPath != nil)
         {
             query.output = .keys
@@ -175,7 +185,7 @@ struct GrepCommandOptions {
     private mutating func configureFormat(_ values: ResolvedSettings) throws(CommandError) {
         let counts = values.isGiven(.grep(.count)) || values[.countMatches]
         let keys = values.isGiven(.grep(.files)) || values[.filesWithoutMatch]
-        let listsUnreadable = query.target == .unreadableValues
+        let isListing = query.target.isListing
         if values[.json] {
             if counts || keys {
                 throw CommandError(
@@ -183,18 +193,18 @@ struct GrepCommandOptions {
                         + " --files-with-matches or --files-without-match")
             }
             style.format = .json
-            if listsUnreadable { query.output = .keys }
+            if isListing { query.output = .keys }
         } else if counts {
             let countsMatches = values[.countMatches] || style.onlyMatching
             style.format = countsMatches && !query.options.inverted ? .matchCounts : .counts
             query.output = style.format == .counts ? .lineCounts : .matchCounts
-        } else if keys || isQuiet && query.fields.isEmpty || listsUnreadable
+        } else if keys || isQuiet && query.fields.isEmpty || isListing
             || (query.target == .keys && !style.onlyMatching)
         {
             style.format = .keys
             query.output = values[.filesWithoutMatch] ? .keysWithoutMatch : .keys
         }
-        if style.omitsHits, query.output != .keysWithoutMatch, !listsUnreadable,
+        if style.omitsHits, query.output != .keysWithoutMatch, !isListing,
             query.fields.isEmpty
         {
             query.output = query.options.inverted ? .lineCounts : .matchCounts

@@ -41,7 +41,14 @@ package struct GrepOutcome: Hashable {
                 "incomplete: too many distinct values (the limit is \(GrepGrouping.maxGroups)), or"
                     + " too long ones; groups are missing and the counts are lower bounds")
         }
-        if let warning = summary.untestedWarning { messages.append(warning) }
+        if case let count = summary.untestedValues, count > 0 {
+            messages.append(
+                "not tested: \(count) \(count == 1 ? "value" : "values") that the JSON path could"
+                    + " not read as a document")
+        }
+        if let note = Self.note(onUnrecognized: summary.unrecognizedValues) {
+            messages.append(note)
+        }
         if summary.untimedValues > 0, query != nil {
             messages.append(
                 "left out: \(summary.untimedValues) without RFC 3339 or Unix time in the time field"
@@ -62,6 +69,14 @@ package struct GrepOutcome: Hashable {
         } else {
             code = hasMatches ? .success : .negative
         }
+    }
+
+    /// Returns the message about a number of unrecognized values; nil if there are none.
+    static func note(onUnrecognized count: Int) -> String? {
+        guard count > 0 else { return nil }
+        return
+            "not recognized: \(count) binary \(count == 1 ? "value" : "values") of unknown format"
+            + " may hide a match; list by key prefix with `grepvine grep --unrecognized`"
     }
 
     /// Describes which partitions were not fully searched, and why.
@@ -106,14 +121,5 @@ package struct GrepOutcome: Hashable {
         }
         return runs.map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }
             .joined(separator: ", ")
-    }
-}
-
-extension GrepSummary {
-    /// The message about `untestedValues`; nil if there are none.
-    var untestedWarning: String? {
-        guard untestedValues > 0 else { return nil }
-        return "not tested: \(untestedValues) \(untestedValues == 1 ? "value" : "values")"
-            + " that the JSON path could not read as a document"
     }
 }

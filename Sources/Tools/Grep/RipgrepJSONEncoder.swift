@@ -57,6 +57,9 @@ struct RipgrepJSONEncoder {
                 }
                 json.member("unreadable_values", summary.unreadableValues)
                 json.member("untested_values", summary.untestedValues)
+                if summary.unrecognizedValues > 0 {
+                    json.member("unrecognized_values", summary.unrecognizedValues)
+                }
                 if summary.untimedValues > 0 {
                     json.member("untimed_values", summary.untimedValues)
                 }

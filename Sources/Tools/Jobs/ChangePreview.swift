@@ -9,6 +9,7 @@ struct ChangePreview {
         var keys: [GrepvineKey] = []
         var unreadableValues = 0
         var untestedValues = 0
+        var unrecognizedValues = 0
     }
 
     private static let maxKeys = 5
@@ -84,12 +85,15 @@ struct ChangePreview {
             + " conditions could not test, or in which they select only some elements"
     }
 
+    var unrecognizedNote: String? { GrepOutcome.note(onUnrecognized: all.unrecognizedValues) }
+
     var json: String {
         JSONWriter.line { json in
             json.member("matched", count)
             json.member("collections", collections.count)
             json.member("unreadable_values", all.unreadableValues)
             json.member("untested_values", all.untestedValues)
+            json.member("unrecognized_values", all.unrecognizedValues)
         }
     }
 
@@ -131,6 +135,7 @@ struct ChangePreview {
             case .summary(var summary):
                 matches.unreadableValues = summary.unreadableValues
                 matches.untestedValues = summary.untestedValues
+                matches.unrecognizedValues = summary.unrecognizedValues
                 guard !summary.coversAllPartitions else { break }
                 summary.cursor = nil
                 let outcome = GrepOutcome(summary, hasMatches: true, query: nil)

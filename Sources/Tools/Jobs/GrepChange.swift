@@ -56,6 +56,7 @@ struct GrepChange {
         work.expectedCount = preview.count
         if let warning = preview.warning { console.warn(warning) }
         if let note = preview.untestedNote { console.warn(note) }
+        if let note = preview.unrecognizedNote { console.warn(note) }
         guard preview.count > 0, !values[.dryRun] else {
             invocation.print(
                 "\(preview.summary); nothing was changed\n\(preview.keyLines)", json: preview.json)

@@ -25,6 +25,7 @@ extension Job {
         }
         if counts.rejected > 0 { text += ", \(counts.rejected.grouped) rejected" }
         if counts.untested > 0 { text += ", \(counts.untested.grouped) left alone" }
+        if counts.unrecognized > 0 { text += ", \(counts.unrecognized.grouped) not recognized" }
         if counts.unreadable > 0 {
             text += ", \(counts.unreadable.grouped) unreadable"
         }
@@ -85,6 +86,7 @@ extension Job {
         case .rawValues: rows.append(("target", "stored bytes"))
         case .keys: rows.append(("target", "key names"))
         case .unreadableValues: rows = [("target", "unreadable values")]
+        case .unrecognizedValues: rows = [("target", "unrecognized values")]
         }
         if !work.query.keyPrefix.isEmpty {
             rows.append(("prefix", String(decoding: work.query.keyPrefix, as: UTF8.self)))

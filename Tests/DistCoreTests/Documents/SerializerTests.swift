@@ -105,6 +105,29 @@ struct SerializerTests {
         #expect(transcode(latin1("\u{80}\u{4}\u{8c}\u{ff}\(text)\(doublings).")) == .oversized)
     }
 
+    @Test("a class that is itself an object is refused without recursion")
+    func javaClassChain() {
+        #expect(
+            transcode([0xac, 0xed, 0, 5] + repeatElement(0x73, count: 100_000)) == .unrecognized)
+    }
+
+    @Test("work that leaves no output counts against the limits")
+    func hiddenWork() {
+        let name = "X\0\u{10}\0\0" + String(repeating: "a", count: 4096)
+        let calls = String(repeating: "h\0h\u{1}R0", count: 2000)
+        let failing = "\u{80}\u{4}cbuiltins\ngetattr\n\u{94}0\(name)N\u{86}\u{94}0\(calls)N."
+        #expect(transcode(latin1(failing)) == .oversized)
+        let zero = "\u{8b}\0\u{4}\0\0" + String(repeating: "\0", count: 1024)
+        let doublings = String(repeating: "2\u{86}", count: 10)
+        #expect(transcode(latin1("\u{80}\u{4}\(zero)\(doublings).")) == .oversized)
+    }
+
+    @Test("the content of a string does not hide its attribute of the same name")
+    func generatedName() {
+        let value = latin1("\u{4}\u{8}I\"\u{6}x\u{6}:\u{b}@valuei\u{6}")
+        #expect(transcode(value) == .document(Array(#"{"value":1,"@value":"x"}"#.utf8), .marshal))
+    }
+
     @Test("binary identifiers that start like MessagePack are not documents")
     func randomBytes() {
         var generator = SeededGenerator(seed: 76)

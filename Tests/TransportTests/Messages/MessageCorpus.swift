@@ -44,7 +44,8 @@ enum MessageCorpus {
     private static let progress = JobProgress(
         cursor: 4,
         counts: JobCounts(
-            applied: 1, skipped: 2, rejected: 3, lines: 4, unreadable: 5, untested: 6),
+            applied: 1, skipped: 2, rejected: 3, lines: 4, unreadable: 5, untested: 6,
+            unrecognized: 7),
         errors: [JobError(code: "c", message: "m")])
 
     static let requests: [Request] = [
@@ -313,7 +314,7 @@ enum MessageCorpus {
         summary.missing = [Partition(number: 0), Partition(number: 1023)]
         summary.reasons = [.deadline, .overloaded, .stale, .unreadable, .groups]
         (summary.counts, summary.ungrouped) = ([GrepCount([0, 255], count: 70_000)], 3)
-        (summary.unreadableValues, summary.untestedValues) = (300, 7)
+        (summary.unreadableValues, summary.untestedValues, summary.unrecognizedValues) = (300, 7, 9)
         summary.limitReached = true
         summary.cursor = "AbC-_"
         summary.documentsSearched = 12

@@ -46,7 +46,7 @@ public enum GrepGrouping: Hashable, Sendable {
         where query.pattern.isEmpty || query.options.inverted
             || query.output == .keysWithoutMatch:
             return "a count by match needs a pattern that selects matching lines"
-        case .jsonPath where query.target == .unreadableValues || query.target == .keys:
+        case .jsonPath where query.target.isListing || query.target == .keys:
             return "a count by JSON path needs a search of values"
         case .jsonPath where query.output == .keysWithoutMatch:
             return "a count by JSON path needs matching lines"

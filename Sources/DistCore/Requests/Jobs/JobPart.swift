@@ -46,23 +46,26 @@ package struct JobCounts: Hashable, Sendable, Codable {
     /// Keys that were left alone because a condition could not test them, or held for only some of
     /// their elements.
     package var untested: Int
+    /// Keys without a match whose values are binary data of unknown format, and may hide one.
+    package var unrecognized: Int
 
     package init(
         applied: Int = 0, skipped: Int = 0, rejected: Int = 0, lines: Int = 0, unreadable: Int = 0,
-        untested: Int = 0
+        untested: Int = 0, unrecognized: Int = 0
     ) {
         (self.applied, self.skipped, self.rejected, self.lines) = (
             applied, skipped, rejected, lines
         )
-        (self.unreadable, self.untested) = (unreadable, untested)
+        (self.unreadable, self.untested, self.unrecognized) = (unreadable, untested, unrecognized)
     }
 
     package static func + (left: JobCounts, right: JobCounts) -> JobCounts {
         JobCounts(
             applied: left.applied + right.applied, skipped: left.skipped + right.skipped,
             rejected: left.rejected + right.rejected, lines: left.lines + right.lines,
-            unreadable: left.unreadable + right.unreadable, untested: left.untested + right.untested
-        )
+            unreadable: left.unreadable + right.unreadable,
+            untested: left.untested + right.untested,
+            unrecognized: left.unrecognized + right.unrecognized)
     }
 }
 

@@ -115,6 +115,7 @@ enum GrepCommands {
                 "untested_values", summary.untestedValues,
                 query.filter.jsonPath != nil || !query.fields.isEmpty
             ),
+            ("unrecognized_values", summary.unrecognizedValues, summary.unrecognizedValues > 0),
             ("untimed_values", summary.untimedValues, query.timeField != nil),
             ("ungrouped", summary.ungrouped, query.grouping != nil),
         ]

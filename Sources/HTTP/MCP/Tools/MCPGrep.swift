@@ -24,7 +24,8 @@ extension MCPTool {
         ],
         output: .covered([
             "documents": .array(of: grepDocument), "unreadable_values": .integer,
-            "untested_values": .integer, "untimed_values": .integer,
+            "untested_values": .integer, "unrecognized_values": .integer,
+            "untimed_values": .integer,
             "counts": .array(of: .object(["value": .string, "count": .integer])),
             "ungrouped": .integer.described("Hits without a value at the path of count_by."),
         ]),
@@ -153,6 +154,11 @@ struct MCPGrep: MCPToolRun {
         if summary.untestedValues > 0 {
             lines.append("Values that the JSON path could not test: \(summary.untestedValues).")
         }
+        if summary.unrecognizedValues > 0 {
+            lines.append(
+                "Binary values of unknown format, which may hide a match:"
+                    + " \(summary.unrecognizedValues). The argument unrecognized lists their keys.")
+        }
         if summary.untimedValues > 0 {
             lines.append("Matches left out for lack of a valid time: \(summary.untimedValues).")
         }
@@ -166,6 +172,7 @@ struct MCPGrep: MCPToolRun {
             MCPResult(coverage, lines: lines) { json in
                 json.member("unreadable_values", summary.unreadableValues)
                 json.member("untested_values", summary.untestedValues)
+                json.member("unrecognized_values", summary.unrecognizedValues)
                 json.member("untimed_values", summary.untimedValues)
                 json.objects("documents", of: documents, write)
                 json.member("ungrouped", summary.ungrouped)

@@ -40,7 +40,7 @@ extension ChangeQuery {
             (grep.maxBytes != nil, "a limit on scanned bytes"),
             (grep.maxReplyBytes != nil, "a limit on the size of a page"),
             (!grep.atLeast.isEmpty, "minimum versions; it reads existing documents at QUORUM"),
-            (grep.target == .unreadableValues, "unreadable values as its target"),
+            (grep.target.isListing, "unreadable or unrecognized values as its target"),
             (grep.order != .key, "a sort order"),
             (grep.timeField != nil, "a time field"),
             (grep.grouping != nil, "a total or counts by group"),

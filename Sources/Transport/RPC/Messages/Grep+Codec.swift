@@ -95,7 +95,7 @@ extension MsgpackWriter {
     }
 
     package mutating func write(_ summary: GrepSummary) {
-        writeArray(count: 12)
+        writeArray(count: 13)
         write(binary: PackedUInt16.encode(summary.missing.map(\.number)))
         write(summary.reasons)
         write(summary.limitReached)
@@ -119,12 +119,13 @@ extension MsgpackWriter {
         }
         write(count: summary.untestedValues)
         write(count: summary.untimedValues)
+        write(count: summary.unrecognizedValues)
     }
 }
 
 extension GrepQuery {
     fileprivate var switchBits: UInt64 {
-        var bits = UInt64(target.rawValue) << 6
+        var bits = UInt64(target.rawValue) << 12
         for (bit, path) in Self.switches where self[keyPath: path] { bits |= 1 << bit }
         return bits
     }
@@ -258,7 +259,7 @@ extension MsgpackReader {
     }
 
     package mutating func readGrepSummary() throws(MsgpackError) -> GrepSummary {
-        try enterArray(12)
+        try enterArray(13)
         var summary = GrepSummary()
         summary.missing = try readPartitions()
         summary.reasons = try readReasons()
@@ -277,6 +278,7 @@ extension MsgpackReader {
         }
         summary.untestedValues = try readCount()
         summary.untimedValues = try readCount()
+        summary.unrecognizedValues = try readCount()
         return summary
     }
 
@@ -312,7 +314,7 @@ extension MsgpackReader {
     /// would change the meaning of the query.
     private mutating func readSwitches(into query: inout GrepQuery) throws(MsgpackError) {
         let bits = try readUInt()
-        if let target = GrepQuery.Target(rawValue: UInt8(bits >> 6 & 3)) { query.target = target }
+        if let target = GrepQuery.Target(rawValue: UInt8(bits >> 12 & 7)) { query.target = target }
         for (bit, path) in GrepQuery.switches { query[keyPath: path] = bits >> bit & 1 != 0 }
         guard query.switchBits == bits else { throw .invalid("known grep options") }
     }

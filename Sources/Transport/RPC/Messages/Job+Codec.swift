@@ -94,7 +94,8 @@ extension JobPart: WireStruct {
 
 extension JobCounts: WireStruct {
     package static let layout = WireLayout(
-        Self.init, \.applied, \.skipped, \.rejected, \.lines, \.unreadable, \.untested)
+        Self.init, \.applied, \.skipped, \.rejected, \.lines, \.unreadable, \.untested,
+        \.unrecognized)
 }
 
 extension JobError: WireStruct {
