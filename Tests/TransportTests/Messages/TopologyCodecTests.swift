@@ -94,7 +94,7 @@ struct TopologyCodecTests {
             topology = draft.build(epoch: topology.epoch)
             let bytes = Self.encode(topology)
             let isEqual = try Self.decode(bytes) == topology
-            #expect(bytes.first == 0x9a && isEqual, "edit \(digests.count)")
+            #expect(bytes.first == 0x9b && isEqual, "edit \(digests.count)")
             digests.append(topology.digest)
         }
         #expect(Set(digests).count == digests.count)
