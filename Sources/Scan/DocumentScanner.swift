@@ -476,9 +476,13 @@ struct DocumentScanner {
                 encodings: match.encodings)
             return true
         }
-        guard let value = text(of: record), serialized.read(value),
-            let json = serialized.wholeJSON()
-        else { return false }
+        guard let value = text(of: record) else { return false }
+        // Keys within keys can expand a small value beyond the limit. It is then reported.
+        guard serialized.read(value), let json = serialized.wholeJSON() else {
+            return matcher.search(
+                value: value, key: record.key, version: record.version, after: position, into: &hits
+            )
+        }
         return matcher.search(
             json.bytes, key: record.key, version: record.version, after: position,
             hasPassedFilter: true, encodings: match.encodings, into: &hits)

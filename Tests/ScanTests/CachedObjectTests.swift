@@ -197,6 +197,18 @@ struct CachedObjectTests {
         )
     }
 
+    @Test("a match whose JSON is too large to print is reported as untested")
+    func unprintable() throws {
+        let keys =
+            String(repeating: "{\u{6}", count: 30) + ":\u{6}x" + String(repeating: "0", count: 30)
+        let fixture = Self.fixture(["k": Self.latin1("\u{4}\u{8}{\u{7}:\u{6}ai\u{6}:\u{6}b" + keys)]
+        )
+        var query = GrepQuery("")
+        query.filter.jsonPath = "$.a == 1"
+        let hits = try SearchFixture.run(query, fixture.snapshot(withIndex: true)).hits
+        #expect(hits.map(\.encodings) == [.untested])
+    }
+
     @Test("text in Latin-1 is not taken for Kryo")
     func latin1Text() throws {
         let fixture = Self.fixture(["k": Self.latin1("un caf\u{e9} noir")])
