@@ -39,7 +39,7 @@ extension RecordView {
         return holdsElements ? ValueForms(ofStoredElements: value) : ValueForms(of: value)
     }
 
-    /// What the index holds of a record, apart from the stored bytes of a string.
+    /// A record's input to the index, apart from the stored bytes of a string.
     struct IndexedText {
         /// The decoded text of an encoded string, or all forms of a collection's elements.
         var text: [UInt8] = []

@@ -3,7 +3,7 @@
 enum JavaForm {
     typealias Value = ValueGraph.Value
 
-    /// What one class has written of an object.
+    /// The data that one class has written for an object.
     struct ClassData {
         /// A map of its fields.
         let fields: Value

@@ -5,8 +5,8 @@ import GrepvineReplication
 import GrepvineServices
 import GrepvineTransport
 
-/// What command handlers use to reply and to submit requests. They write replies only through these
-/// methods and `reply(_:_:)`, which keep the order of commands.
+/// The methods with which command handlers reply and submit requests. Handlers write replies only
+/// through these and `reply(_:_:)`, which keep the order of commands.
 extension RedisConnection {
     /// Returns the keys that a command may list or count for the client; nil for all keys.
     func scope(of command: RESPArguments) -> KeyScope? {

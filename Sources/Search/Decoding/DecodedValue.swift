@@ -86,7 +86,7 @@ package struct DecodedValue {
     /// The `document` before its syntax is checked, for callers that parse it anyway.
     package var content: [UInt8]? { contents.first ?? nil }
 
-    /// The `content`, with what a path must know about its strings.
+    /// The `content`, with its kind.
     package var documentText: DocumentText? {
         content.map { DocumentText($0, annotations[0].map(DocumentKind.serialized) ?? .json) }
     }

@@ -12,7 +12,7 @@ import GrepvineDocuments
     private(set) var content = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
     /// The wrapper and the serializer.
     package private(set) var encodings: GrepEncodings = []
-    /// What has been removed from the stored bytes; nil if they look serialized themselves.
+    /// The payloads of the wrappers and their decoder; nil if the stored bytes look serialized.
     private var unwrapped: (payloads: [ValueDecoder.Payload], decoder: ValueDecoder)?
 
     package init() {}

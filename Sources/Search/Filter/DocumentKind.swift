@@ -1,6 +1,6 @@
 package import GrepvineDocuments
 
-/// What a path must know about the strings of a JSON text, beyond the text itself.
+/// The origin of a JSON text, which determines how a path treats its strings.
 package enum DocumentKind {
     /// JSON as it was stored, for which `ValueForms` has found no encoding.
     case plain

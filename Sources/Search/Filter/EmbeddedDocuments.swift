@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineDocuments
 
-/// What the strings of one document stand for. Their documents are decoded on demand and within one
+/// The contents of the strings of one document. Their documents are decoded on demand, within one
 /// limit, and the nodes of those are valid as long as this object lives.
 @safe final class EmbeddedDocuments {
     /// The strings that a path may step into.
@@ -13,7 +13,7 @@ import GrepvineDocuments
         case encoded
     }
 
-    /// What a step finds in a string.
+    /// The content of a string that a path steps into.
     enum Content {
         /// Only the string itself.
         case text
@@ -164,7 +164,7 @@ import GrepvineDocuments
     }
 
     /// Appends a line for each document that a path can reach in the encoded strings of a JSON
-    /// text. Returns false if a string is unread, so that a condition may hold for all we know.
+    /// text. Returns false if a string is unread, so that no condition can be ruled out.
     static func appendAll(
         in text: UnsafeRawBufferPointer, _ kind: DocumentKind, to lines: inout [UInt8]
     ) -> Bool {

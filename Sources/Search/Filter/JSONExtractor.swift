@@ -2,7 +2,7 @@ import GrepvineDocuments
 
 /// Reads the values that a JSON path selects, in the form of `GrepGrouping.jsonPath`.
 package struct JSONExtractor: Sendable {
-    /// What a path has found in a document.
+    /// The result of a path in one document.
     package enum Outcome {
         case found
         /// The path selects nothing, or the text is not JSON.
